@@ -32,9 +32,9 @@ type lifetime struct {
 	firstWork, lastWork int64
 }
 
-// The function "lifetimes" returns the lifetimes of the processes in h, in the order of their
-// starts. It stops reading h at the first fault other than a crash, because such a fault may make
-// any later process fail. A crash only kills one process, and gives the others no reason to fail.
+// lifetimes returns the lifetimes of the processes in h, in the order of their starts. It stops
+// reading h at the first fault other than a crash, because such a fault may make any later process
+// fail. A crash only kills one process, and gives the others no reason to fail.
 func lifetimes(h history.Events) (all []*lifetime) {
 	current := map[int]*lifetime{}
 	for _, e := range h {
@@ -58,8 +58,8 @@ func lifetimes(h history.Events) (all []*lifetime) {
 // failed.
 func (l *lifetime) failed() bool { return l.exit.Phase == history.Fail }
 
-// The method "sent" reports whether the process l has sent q. The process must have exited.
-func (l *lifetime) sent(q wire.Request) bool {
+// hasSent reports whether the process l has sent q. The process must have exited.
+func (l *lifetime) hasSent(q wire.Request) bool {
 	return q.Client == l.client && l.started <= int64(q.Sent) && int64(q.Sent) <= l.exit.At
 }
 
@@ -100,7 +100,7 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 		// Skip the requests of other processes. Also skip releases. A process that is already
 		// failing may try to unlock before it exits, and the store may reject that too. The rejected
 		// release is then a result of the failure, and would hide its cause.
-		if !l.sent(q) || q.Releases != (wire.Hold{}) {
+		if !l.hasSent(q) || q.Releases != (wire.Hold{}) {
 			continue
 		}
 		code := sqlError.FindStringSubmatch(q.Reply)
@@ -149,7 +149,7 @@ func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Reque
 // refusal is evidence enough, and the holder may have exited earlier and left its lease behind.
 func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
-		if l.sent(q) && (q.Lease > 0 || q.Takes != wire.Hold{}) {
+		if l.hasSent(q) && (q.Lease > 0 || q.Takes != wire.Hold{}) {
 			return l.firstWork == 0 && q.Outcome() == wire.Refused && !c.failedOtherwise(l, requests)
 		}
 	}
@@ -206,7 +206,7 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 // its work and releases the lock while c1 is still starting, so c1 never finds the lock held.
 //
 // A held lock must be able to explain every failure in the run, and at least one failure must
-// clearly be due to the lock. The parameter "startup" is the time from the start of a process to its
+// clearly be due to the lock. The startup parameter is the time from the start of a process to its
 // first unit of work.
 func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request, startup time.Duration) bool {
 	all := lifetimes(h)

@@ -11,20 +11,21 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// "connects" reports whether r has connected to its proxy, or is a service and does so within g.lease.
-// A service that works without waiting for its lock may connect only after its first work. That is a
-// bug for the probes to show, and not a mistake in the set-up. A job gets no such time, because its
-// work could be over before the fault, and the probe would then pass without having tested anything.
-func (g *group) connects(r *replica.Replica) bool {
+// reachesProxy reports whether r has connected to its proxy, or is a service and does so within
+// g.lease. A service that works without waiting for its lock may connect only after its first work.
+// That is a bug for the probes to show, and not a mistake in the set-up. A job gets no such time,
+// because its work could be over before the fault, and the probe would then pass without having tested
+// anything.
+func (g *group) reachesProxy(r *replica.Replica) bool {
 	connected := func() bool { return !r.Unconnected() }
 	return connected() || !g.probe.Profile.Work.Job && g.Until(g.lease, connected)
 }
 
-// The method "lead" starts r as the first replica, and waits until it works and so is the leader. If
-// r does not get that far, the method stops the script with the likely reason. It also stops the
-// script if r works and does not connect to its proxy. Network faults are injected by the proxy,
-// so none of them could reach r.
-func (g *group) lead(r *replica.Replica) {
+// startLeader starts r as the first replica, and waits until it works and so is the leader. If r
+// does not get that far, the method stops the script with the likely reason. It also stops the
+// script if r works and does not connect to its proxy. Network faults are injected by the proxy, so
+// none of them could reach r.
+func (g *group) startLeader(r *replica.Replica) {
 	// After this many exits without work, the application is taken to be unable to start. A single
 	// exit may be bad luck.
 	const exits = 3
@@ -40,14 +41,14 @@ func (g *group) lead(r *replica.Replica) {
 			return s.Units > 0 || g.AttemptsWork()
 		}
 		// A service must do several units, because a single line may match --work by accident. Also
-		// accept an exit after fewer units. In the first run, the variable "job" is false even for a
+		// accept an exit after fewer units. In the first run, the job variable is false even for a
 		// job, because nothing has been measured yet, and a short job may do only one or two units.
 		return s.Units >= replica.FirstUnits || s.Units > 0 && s.Exits > 0
 	}
 	r.Start()
 	g.Until(limit, func() bool { return works() || r.Status().Exits >= exits })
 	switch {
-	case works() && !g.connects(r):
+	case works() && !g.reachesProxy(r):
 		g.Stop(g.Failure(r, replica.BypassedMessage))
 	case works():
 	case r.Status().Exits >= exits:

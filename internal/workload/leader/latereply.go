@@ -60,7 +60,7 @@ func renewalSite(leading []wire.Request) fault.Trigger {
 }
 
 // deliverAndCutOff plays the reaction cutOff, once the probe's fault has begun to delay a reply. The
-// function "deliver" ends that fault.
+// deliver function ends that fault.
 func (g *group) deliverAndCutOff(deliver func()) {
 	victim := g.Replicas()[script.Victim]
 	contender := g.Replicas()[script.Contender]

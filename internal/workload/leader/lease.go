@@ -37,10 +37,10 @@ import (
 // nothing to do with the claim of a task.
 func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (events history.Events) {
 	releases := &releaseFinder{
-		history:    h,
-		asks:       standbyRequests(h, requests),
-		classifier: c,
-		held:       map[process][]wire.Hold{},
+		history:         h,
+		standbyAttempts: standbyRequests(h, requests),
+		classifier:      c,
+		heldLocks:       map[process][]wire.Hold{},
 	}
 	stated := map[string]time.Duration{} // for each Lease, the duration that was last written to it
 	unchanged := unchangedLeases(requests)
@@ -231,16 +231,16 @@ type releaseFinder struct {
 	*classifier
 	// history is the probe's history, in which the starts of processes are looked up.
 	history history.Events
-	// The list "asks" has the requests that replicas sent as standbys; see standbyRequests.
-	asks []wire.Request
-	// The map "held" lists the native locks that each process has at the moment, but only those that
-	// a standby has asked for. A reentrant lock is listed as often as it was taken.
-	held map[process][]wire.Hold
+	// standbyAttempts has the requests that replicas sent as standbys; see standbyRequests.
+	standbyAttempts []wire.Request
+	// heldLocks lists the native locks that each process has at the moment, but only those that a
+	// standby has asked for. A reentrant lock is listed as often as it was taken.
+	heldLocks map[process][]wire.Hold
 }
 
 // isRelease reports whether q has released the lock. There are two ways to do so. Either q deletes
-// the lock's record, or q gives up the last native lock that f.held lists for its process. isRelease
-// updates f.held, so it must be called for every request, in the order of the log.
+// the lock's record, or q gives up the last native lock that f.heldLocks lists for its process.
+// isRelease updates f.heldLocks, so it must be called for every request, in the order of the log.
 func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if q.TookEffect() == 0 {
 		return false
@@ -297,19 +297,19 @@ func (f *releaseFinder) deletedGrant(release wire.Request, requests []wire.Reque
 // isGrant reports whether q, which has taken effect, gave its replica a lease. It must state a lease, and
 // be an operation that a standby is refused. An EXPIRE is no grant, because it works on anybody's record.
 func (f *releaseFinder) isGrant(q wire.Request) bool {
-	return q.Lease > 0 && slices.ContainsFunc(f.asks, func(ask wire.Request) bool {
+	return q.Lease > 0 && slices.ContainsFunc(f.standbyAttempts, func(ask wire.Request) bool {
 		return ask.Op == q.Op && ask.Outcome() == wire.Refused
 	})
 }
 
-// updateHolds updates f.held with the native lock that q takes or releases, if any. It reports
-// whether q is a release after which f.held lists nothing for the process that sent q.
+// updateHolds updates f.heldLocks with the native lock that q takes or releases, if any. It reports
+// whether q is a release after which f.heldLocks lists nothing for the process that sent q.
 func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	if q.Takes == (wire.Hold{}) && q.Releases == (wire.Hold{}) {
 		return false
 	}
 	p := processAt(f.history, q.Client, int64(q.Sent))
-	held := f.held[p]
+	held := f.heldLocks[p]
 	if q.Takes != (wire.Hold{}) {
 		if f.isContended(q.Client, q.Takes.Name) {
 			// Add an entry for the native lock that q takes. Normally, remove any earlier entries
@@ -317,7 +317,7 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 			// reentrant (Counted) and the same connection or session (Owner) takes it again, because
 			// each acquire then needs its own release.
 			replaced := func(h wire.Hold) bool { return h.Name == q.Takes.Name && (h.Owner != q.Takes.Owner || !h.Counted) }
-			f.held[p] = append(slices.DeleteFunc(held, replaced), q.Takes)
+			f.heldLocks[p] = append(slices.DeleteFunc(held, replaced), q.Takes)
 		}
 		return false
 	}
@@ -329,11 +329,11 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	case i < 0:
 		return false
 	case q.Releases.Name == "": // all native locks are released at once, as by pg_advisory_unlock_all
-		f.held[p] = slices.DeleteFunc(held, matches)
+		f.heldLocks[p] = slices.DeleteFunc(held, matches)
 	default:
-		f.held[p] = slices.Delete(held, i, i+1)
+		f.heldLocks[p] = slices.Delete(held, i, i+1)
 	}
-	return len(f.held[p]) == 0
+	return len(f.heldLocks[p]) == 0
 }
 
 // isContended reports whether a standby other than the given client has asked for the native lock
@@ -354,7 +354,7 @@ func (f *releaseFinder) isContended(client int, name string) bool {
 // standbyAsked reports whether a standby other than the given client has sent a request that
 // satisfies the given condition.
 func (f *releaseFinder) standbyAsked(client int, such func(wire.Request) bool) bool {
-	return slices.ContainsFunc(f.asks, func(q wire.Request) bool { return q.Client != client && such(q) })
+	return slices.ContainsFunc(f.standbyAttempts, func(q wire.Request) bool { return q.Client != client && such(q) })
 }
 
 // standbyRequests returns the requests that each replica sent before its first unit of work, while

@@ -36,7 +36,7 @@ func (g *group) firstRun() {
 	// that lasts as long as its connection needs no renewals.
 	const longestWatch = 20 * time.Second
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
-	g.lead(victim)
+	g.startLeader(victim)
 	g.standBy(contender)
 	since := g.Now() + settleTime
 	exited := func() bool { return victim.Status().Exits > 0 }
@@ -216,7 +216,7 @@ func mayEndWithProcess(q wire.Request) bool {
 var lockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_|pg_locks\b|(GET|RELEASE|IS)_\w*LOCKS?\b)`)
 
 // lockPattern returns a regular expression that matches the lock's requests, with any secret masked.
-// The parameter "requests" has the requests of both replicas, other than work. The parameter "polls"
+// The requests parameter has the requests of both replicas, other than work. The polls parameter
 // has those of them with which the standby may have asked for the lock.
 //
 // The result is "" if no pattern is found. Every request other than work then counts as one of the
@@ -245,7 +245,7 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 		}
 	}
 	for _, q := range polls {
-		arguments := remark.ReplaceAllString(strings.TrimPrefix(q.Text, q.Op), "")
+		arguments := remarkPattern.ReplaceAllString(strings.TrimPrefix(q.Text, q.Op), "")
 		for word := range strings.FieldsSeq(arguments) {
 			counts[word]++
 			// A refused request for a lease, such as a failed SET NX PX, very likely contains the
@@ -273,12 +273,12 @@ var (
 	// isName matches a word that may be the name of a lock. It asks for two lower-case letters in a
 	// row, which rules out numbers and the upper-case keywords of SQL and Redis.
 	isName = regexp.MustCompile(`[a-z]{2}`)
-	// "remark" matches the note in parentheses that the log may put after a request's operation,
+	// remarkPattern matches the note in parentheses that the log may put after a request's operation,
 	// such as the request's size or the commands of a Redis script. The note is not a part of the
 	// request.
-	remark = regexp.MustCompile(`^ \([^)]*\)`)
-	// "holder" matches the identity of the holder in the logged write of a Kubernetes Lease.
-	holder = regexp.MustCompile(`holder=\S+`)
+	remarkPattern = regexp.MustCompile(`^ \([^)]*\)`)
+	// holderPattern matches the identity of the holder in the logged write of a Kubernetes Lease.
+	holderPattern = regexp.MustCompile(`holder=\S+`)
 )
 
 // explainTwoWorkers is called if both replicas of a service have worked in the first run. It returns
@@ -296,7 +296,7 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 		}
 		if q.TookEffect() > 0 && q.Lease > 0 {
 			// A write of a Kubernetes Lease has the identity in its field "holder".
-			identities[q.Client] = cmp.Or(holder.FindString(q.Text), identities[q.Client])
+			identities[q.Client] = cmp.Or(holderPattern.FindString(q.Text), identities[q.Client])
 		}
 		isSeparator := func(c rune) bool { return strings.ContainsRune(` ='",`, c) }
 		if host != "" && slices.Contains(strings.FieldsFunc(q.Text, isSeparator), host) {

@@ -20,17 +20,17 @@ import (
 // unrelated to fault.Trigger, which says when a fault fires.) These are the triggers that occur only
 // in an application with a leader.
 const (
-	// The trigger "paused" means that a replica was paused. Other workloads have a single trigger,
+	// pausedTrigger means that a replica was paused. Other workloads have a single trigger,
 	// workload.LateCall, for pauses and delayed requests. Here the two are kept apart, because they can
 	// show different bugs. For example, a leader may stop work in time when its renewal is delayed, and
 	// yet work for too long after a pause.
-	paused workload.Trigger = "paused"
-	// The trigger "orphaned" means that only the main process of a replica was killed, and its children
-	// lived on. It is kept apart from the trigger of a crash, workload.InterruptedCall, because it does
-	// not matter to every user. In a container, for example, the children die with the main process. A
-	// user who runs containers can accept this finding in a baseline, and will still be told of bugs
-	// that a crash shows.
-	orphaned workload.Trigger = "orphaned"
+	pausedTrigger workload.Trigger = "paused"
+	// orphanedTrigger means that only the main process of a replica was killed, and its children lived
+	// on. It is kept apart from the trigger of a crash, workload.InterruptedCall, because it does not
+	// matter to every user. In a container, for example, the children die with the main process. A user
+	// who runs containers can accept this finding in a baseline, and will still be told of bugs that a
+	// crash shows.
+	orphanedTrigger workload.Trigger = "orphaned"
 )
 
 // Name returns the mechanism of a symptom. By default, it blames the step in which the fault began,
@@ -52,11 +52,11 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	m := workload.ByFault(p, s)
 	switch f := p.Fault; {
 	case f.Effect == fault.KillMain:
-		m.Trigger = orphaned
+		m.Trigger = orphanedTrigger
 	case f.Effect == fault.Terminate:
 		m.Trigger = workload.CanceledCall
 	case f.Impact() == fault.Pauses:
-		m.Trigger = paused
+		m.Trigger = pausedTrigger
 	case p.Reaction == cutOff:
 		// Whichever reply was late, the victim is then a leader that cannot renew. A leader that never
 		// stops fails all of these probes, and must get only one finding.
@@ -77,12 +77,12 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 // simpler probe gets the finding, and the other failure is listed under it.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
-		if simpler.Trigger == orphaned && !m.General() {
+		if simpler.Trigger == orphanedTrigger && !m.General() {
 			// A user whose containers kill a replica's children may dismiss an "orphaned" finding. If a
 			// bug that a partition shows, for example, were listed under that finding, the user would
 			// overlook it. So list m there only if m is "orphaned" too. The exception is an m that blames
 			// the lock as a whole (General), which may be listed under any finding.
-			return m.Trigger == orphaned
+			return m.Trigger == orphanedTrigger
 		}
 		return m.SameCall(simpler)
 	}}

@@ -83,7 +83,7 @@ func racesAtStart(p script.Probe) bool {
 
 // MeasureCrash measures the time of a takeover; see replica.CrashFunc. It plays a run in which the
 // leader crashes, stores in the profile m how long the takeover took, and returns the run. The
-// parameter "strict" is true if the user gave --strict.
+// strict parameter is true if the user gave --strict.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error) {
@@ -184,7 +184,7 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 }
 
 // probesOfFirstRun returns the probes with a fault that can be planned from the run without one. Those
-// are all but the probes of the step Takeover. The result "cut" is that of startSites.
+// are all but the probes of the step Takeover. The second result is that of startSites.
 func probesOfFirstRun(calm *executor.Result) (probes []script.Probe, cut bool) {
 	starting, leading, _ := splitRequests(calm)
 	work := calm.Scenario.Probe.Profile.Work
@@ -263,7 +263,7 @@ const (
 // startSites chooses the requests at which to inject faults, among those that a replica sends when it
 // starts or takes over. It leaves out requests that got no reply, and those that are probably polls
 // (see maxRepeats). For each chosen request it returns a fault.Trigger, which aims a fault at that
-// request, for example as "the second GET". The result "cut" reports whether requests were left out
+// request, for example as "the second GET". The second result reports whether requests were left out
 // because of maxStartSites.
 func startSites(requests []wire.Request) (sites []fault.Trigger, cut bool) {
 	seen := map[string]int{}  // the number of requests with each operation so far
@@ -319,17 +319,17 @@ func takeoverRequests(crash *executor.Result) (requests []wire.Request) {
 // only a few requests in all, so there is time to probe its later requests too. So for a job, the first
 // list includes the second.
 func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Request) {
-	// The function "first" returns the time of the victim's first event with the given op. If there
-	// is no such event, it returns the end of the run.
-	first := func(op history.Op) time.Duration {
+	// firstEventAt returns the time of the victim's first event with the given op. If there is no such
+	// event, it returns the end of the run.
+	firstEventAt := func(op history.Op) time.Duration {
 		i := slices.IndexFunc(calm.History, func(e history.Event) bool { return e.Op == op && e.Client == script.Victim })
 		if i >= 0 {
 			return time.Duration(calm.History[i].At)
 		}
 		return calm.Params.End
 	}
-	works := first(history.OpWork)
-	exits := first(history.OpExit)
+	works := firstEventAt(history.OpWork)
+	exits := firstEventAt(history.OpExit)
 	for _, q := range calm.Requests {
 		switch {
 		case q.Client != script.Victim:

@@ -102,7 +102,7 @@ func (g *group) play() {
 	if g.Measures() {
 		g.firstRun()
 	} else {
-		g.steps()
+		g.playScript()
 	}
 }
 

@@ -70,7 +70,7 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 }
 
 // probesOf returns the probes of the fault f in one step. They differ in the requests at which f is
-// aimed, if any, and in their reactions. The parameter "sends" has the classes of requests that the
+// aimed, if any, and in their reactions. sends has the classes of requests that the
 // victim keeps sending in that step. Other classes get no probes, because a fault that waits for such
 // a request would never fire.
 func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []script.Probe) {
@@ -136,9 +136,9 @@ func takesLockByClock(f fault.Fault, step string) bool {
 	return skews && (step == Standby) == (f.Amount > 0)
 }
 
-// StartProbes returns the probes of the step Starting. Each element of the parameter "requests" aims
+// StartProbes returns the probes of the step Starting. Each element of the requests parameter aims
 // a fault at one of the lock's requests. For a service, these are the requests before its first unit
-// of work. For a job, they include the later ones too. The parameter "job" says whether the
+// of work. For a job, they include the later ones too. The job parameter says whether the
 // application is a job.
 func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
@@ -165,7 +165,7 @@ func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	return probes
 }
 
-// TakeoverProbes returns the probes of the step Takeover. Each element of the parameter "requests"
+// TakeoverProbes returns the probes of the step Takeover. Each element of the requests parameter
 // aims a fault at one of the requests with which a replica takes over the expired lock of a dead
 // leader. Each probe delays one of these requests while the contender tries to take the lock, to show
 // whether the takeover is atomic.

@@ -14,9 +14,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// The method "steps" plays the script of the probe. The first run, which measures the application,
-// has a script of its own in measure.go.
-func (g *group) steps() {
+// playScript plays the script of the probe. The first run, which measures the application, has a
+// script of its own in measure.go.
+func (g *group) playScript() {
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	switch {
 	case g.probe.Script == replica.Together:
@@ -32,7 +32,7 @@ func (g *group) steps() {
 	case g.probe.Point.Step == Takeover:
 		// Let the observer lead, kill it, and wait until its lease has expired. The victim then starts
 		// as in the step Starting, but finds the record that the observer has left behind.
-		g.lead(g.Replicas()[script.Observer])
+		g.startLeader(g.Replicas()[script.Observer])
 		g.Kill(g.Replicas()[script.Observer])
 		g.Wait(timing.Beyond(g.probe.Profile.Takeover.D()))
 		fallthrough
@@ -75,7 +75,7 @@ func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	if endsStandby || g.probe.Reaction == replica.Terminated || g.probe.Reaction == comesBack {
 		standbys = append(standbys, g.Replicas()[script.Roles-1])
 	}
-	g.lead(leader)
+	g.startLeader(leader)
 	g.standBy(standbys...)
 	return standbys
 }
@@ -277,9 +277,9 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	defer end()
 	victim.Start()
 	worked := func() bool { return victim.Status().Units > 0 }
-	// The function "hit" reports whether to stop waiting for the fault to fire. That is so if the fault
-	// has fired, or if it is too late for that because the victim has exited or leads.
-	hit := func() bool {
+	// doneWaiting reports whether to stop waiting for the fault to fire. That is so if the fault has
+	// fired, or if it is too late for that because the victim has exited or leads.
+	doneWaiting := func() bool {
 		// A service that works is past its start. A job that works may still send the request at which
 		// the fault is aimed, because the step Starting probes all of a job's requests, early or late.
 		leads := worked() && !measured.Job
@@ -289,7 +289,7 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	case g.probe.Reaction == script.CutsIn, g.probe.Reaction == script.CutsInAndLeaves:
 		// In these reactions, the contender tries the lock while the fault delays a request of the
 		// victim. Start the contender now, but hold back its requests until that delay has begun.
-		g.StartHeld(hit, contender)
+		g.StartHeld(doneWaiting, contender)
 		// Give the contender time for only one attempt to take the lock. The victim may already have a
 		// lease from an earlier request. In a longer delay that lease would expire, and the contender
 		// could rightly take over.
@@ -304,7 +304,7 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 		}
 		return
 	case f.AtRequest():
-		g.Until(g.StartLimit(), hit)
+		g.Until(g.StartLimit(), doneWaiting)
 	default:
 		// The victim is cut off from the server. Give it time to show whether it works regardless.
 		g.Until(timing.Start(measured.Startup.D(), g.lease), worked)

@@ -50,8 +50,8 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 	}
 	opening := kindOfWork(units[0])                   // the kind of unit with which a task begins
 	usualGap := gaps / int64(len(units)-1-len(turns)) // the mean time between two units of a turn
-	// The function "intrudes" reports whether the turn that begins with units[i] overlaps the work of
-	// the previous replica, which did units[i-1].
+	// intrudes reports whether the turn that begins with units[i] overlaps the work of the previous
+	// replica, which did units[i-1].
 	intrudes := func(i int) bool {
 		former, unit := units[i-1], units[i]
 		switch last := lastAnswered(requests, former.Client, unit.Time()); {

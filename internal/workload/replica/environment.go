@@ -49,8 +49,8 @@ type environment struct {
 	// variables has the environment variables as NAME=VALUE. If a name occurs twice, the later entry
 	// counts.
 	variables []string
-	// The field "ports" has the ports that the method "expand" has chosen for {free-port}, in order.
-	// After a call of environment.command, it has only the ports of that call's command line.
+	// ports has the ports that the expand method has chosen for {free-port}, in order. After a call
+	// of environment.command, it has only the ports of that call's command line.
 	ports []string
 	// variablePorts has the ports that were chosen for {free-port} in the environment variables.
 	// Those for the user's --env flags come first. The last is the value of the variable PORT, which
@@ -76,8 +76,8 @@ func (g *Group) ForAnyProbe(pattern string) string {
 	return strings.NewReplacer(g.lock, `lock-\d+`, g.direct.Namespace, `lockproof-\w+`).Replace(pattern)
 }
 
-// newEnvironment returns the environment of a command. The argument "name", such as "replica-0" or
-// "load", is the value of {name}. The argument "via" says how the command reaches the server.
+// newEnvironment returns the environment of a command. The name argument, such as "replica-0" or
+// "load", is the value of {name}. via says how the command reaches the server.
 // newEnvironment also creates the command's own directory, {dir}, and writes a kubeconfig file
 // there.
 func (s *site) newEnvironment(name string, via subject.Server) (*environment, error) {
@@ -167,7 +167,7 @@ func (s *site) proxied(text string, addresses []string) string {
 func (s *site) proxiedVariables(addresses []string) (variables []string) {
 	for _, variable := range os.Environ() {
 		// To find out whether the variable contains a server's address, replace each such address by
-		// "" and see whether the variable changes. Replacing by the parameter "addresses" would not
+		// "" and see whether the variable changes. Replacing by the addresses parameter would not
 		// always show a change: the load has no proxy, so it is given the servers' own addresses.
 		if s.proxied(variable, make([]string, len(addresses))) != variable {
 			variables = append(variables, s.proxied(variable, addresses))
@@ -191,10 +191,9 @@ func (e *environment) expand(text string) string {
 	})
 }
 
-// The method "command" returns the words of a command line with their placeholders replaced, and the
-// environment variables with which to start the command. Every call chooses a new port for each
-// {free-port} in the words. The ports in the variables stay the same, because newEnvironment has
-// chosen them once.
+// command returns the words of a command line with their placeholders replaced, and the environment
+// variables with which to start the command. Every call chooses a new port for each {free-port} in
+// the words. The ports in the variables stay the same, because newEnvironment has chosen them once.
 func (e *environment) command(words ...string) (command, variables []string) {
 	variables = e.variables
 	e.ports = nil

@@ -43,20 +43,20 @@ type Group struct {
 	lease time.Duration
 	// replicas has the replicas by their client numbers, such as script.Victim.
 	replicas []*Replica
-	// The field "command" is the process of the set-up command while that runs. Later it is a process
-	// of the load, which may have exited; see the method "shell". It is nil before either has started,
-	// and between the two. If the probe ends with a set-up error, the error's message includes the last
+	// commandProcess is the process of the set-up command while that runs. Later it is a process of the
+	// load, which may have exited; see the shell method. It is nil before either has started, and
+	// between the two. If the probe ends with a set-up error, the error's message includes the last
 	// output of this process.
-	command atomic.Pointer[live.Process]
-	// The replicas' proxies write all requests to one log, which the method "scan" reads in order.
-	// The field "scanned" is the ID of the last request that it has read.
-	scanned wire.ID
-	// The field "awaited" has the requests that have been read from that log, but are not yet
-	// recorded in the history. Either their outcome is still unknown, or the workload has asked to
-	// see them again later (see Hooks.Request).
-	awaited []wire.ID
-	// The field "fired" reports whether the probe's fault has begun. A fault that is aimed at a
-	// request begins only when the replica sends that request, which may be never.
+	commandProcess atomic.Pointer[live.Process]
+	// The replicas' proxies write all requests to one log, which the scan method reads in order.
+	// lastScanned is the ID of the last request that it has read.
+	lastScanned wire.ID
+	// pendingRequests has the requests that have been read from that log, but are not yet recorded in
+	// the history. Either their outcome is still unknown, or the workload has asked to see them again
+	// later (see Hooks.Request).
+	pendingRequests []wire.ID
+	// fired reports whether the probe's fault has begun. A fault that is aimed at a request begins
+	// only when the replica sends that request, which may be never.
 	fired atomic.Bool
 	// stopped is the reason why the script has stopped early, or nil.
 	stopped error
@@ -116,14 +116,14 @@ func (g *Group) Stop(why error) { g.stopped = cmp.Or(g.stopped, why) }
 // help the user find the mistake.
 func (g *Group) Failure(r *Replica, format string, args ...any) error {
 	return setupError("%s%s%s", fmt.Sprintf(format, args...),
-		lastOutput("program", r.process.Load()), lastOutput("command", g.command.Load()))
+		lastOutput("program", r.process.Load()), lastOutput("command", g.commandProcess.Load()))
 }
 
 // Measures reports whether this is the application's first run, which has no profile yet and must
 // measure the profile.
 func (g *Group) Measures() bool { return g.probe.Profile.Work == history.Work{} }
 
-// Until waits until the function "done" returns true, and reports whether that happened within the
+// Until waits until the done function returns true, and reports whether that happened within the
 // time limit. Time in which the host stalls does not count towards the limit. Before each test, Until
 // reads the new requests from the proxies' log, so that the function sees the current state of the
 // replicas. If the script has stopped, Until returns false at once.
@@ -147,16 +147,16 @@ func (g *Group) WaitFor(t time.Duration, done func() bool) {
 }
 
 // scan brings the replicas' states and the history up to date with the proxies' log of requests.
-// Whether a request is work depends on its reply, so a request stays in g.awaited until its outcome
-// is known.
+// Whether a request is work depends on its reply, so a request stays in g.pendingRequests until its
+// outcome is known.
 func (g *Group) scan() {
 	log := g.d.World().Requests()
 	// Read the requests that were sent since the last scan.
-	for log != nil && g.scanned < log.Last() {
-		g.scanned++
-		q := log.Get(g.scanned)
+	for log != nil && g.lastScanned < log.Last() {
+		g.lastScanned++
+		q := log.Get(g.lastScanned)
 		if !q.Background {
-			g.awaited = append(g.awaited, g.scanned)
+			g.pendingRequests = append(g.pendingRequests, g.lastScanned)
 		}
 		if g.hooks.Classifier.IsLockRequest(q) || q.Pushed {
 			g.mu.Lock()
@@ -164,8 +164,8 @@ func (g *Group) scan() {
 			g.mu.Unlock()
 		}
 	}
-	// Record the requests whose outcome is now known, and remove them from g.awaited.
-	g.awaited = slices.DeleteFunc(g.awaited, func(id wire.ID) bool {
+	// Record the requests whose outcome is now known, and remove them from g.pendingRequests.
+	g.pendingRequests = slices.DeleteFunc(g.pendingRequests, func(id wire.ID) bool {
 		q := log.Get(id)
 		return q.Outcome() != wire.Unknown && g.hooks.Request(q)
 	})
@@ -176,7 +176,7 @@ func (g *Group) scan() {
 // AttemptsWork knows only the requests that have been read from the proxies' log so far. Until and
 // Wait read that log.
 func (g *Group) AttemptsWork() bool {
-	return slices.ContainsFunc(g.awaited, func(id wire.ID) bool {
+	return slices.ContainsFunc(g.pendingRequests, func(id wire.ID) bool {
 		return g.hooks.Classifier.Attempts(g.d.World().Requests().Get(id))
 	})
 }
@@ -242,7 +242,7 @@ func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 
 // StartHeld starts the given replicas so that their first requests reach the server at the same
 // moment, however long each process takes to start. It holds back the requests until every replica
-// has connected or exited, and the function "ready" returns true. It waits no longer than
+// has connected or exited, and the ready function returns true. It waits no longer than
 // StartLimit.
 //
 // The requests are held back by a fault, which must not appear in the history. The checker would
@@ -280,14 +280,14 @@ func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 	}
 }
 
-// Inject injects f, and returns a function that ends the fault. The function "fired", if not nil, is
+// Inject injects f, and returns a function that ends the fault. onFire, if not nil, is
 // called when the fault begins; see executor.Driver.Inject. An error in injecting or ending the fault
 // stops the script. If the script has stopped already, Inject does nothing.
-func (g *Group) Inject(f fault.Fault, fired func()) (end func()) {
+func (g *Group) Inject(f fault.Fault, onFire func()) (end func()) {
 	if g.stopped != nil {
 		return func() {}
 	}
-	heal, err := g.d.Inject(f, fired)
+	heal, err := g.d.Inject(f, onFire)
 	if err != nil {
 		g.Stop(err)
 		return func() {}

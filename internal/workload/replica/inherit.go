@@ -13,9 +13,9 @@ import (
 	"strings"
 )
 
-// The list "inherited" has the names of the variables that a command inherits, as patterns for
+// inheritedPatterns has the names of the variables that a command inherits, as patterns for
 // path.Match. The keys of the map that toolDirs returns are inherited as well.
-var inherited = []string{
+var inheritedPatterns = []string{
 	"PATH", "PWD", "SHELL", "USER", "LOGNAME", "LANG", "LANGUAGE", "LC_*", "TZ", "TZDIR", "TMPDIR", "TMP", "TEMP",
 	"LD_LIBRARY_PATH", "DYLD_*_PATH", "SSL_CERT_FILE", "SSL_CERT_DIR",
 	"PYTHON*", "VIRTUAL_ENV", "PYENV_VERSION", "WORKON_HOME", "UV_PROJECT_ENVIRONMENT", "POETRY_VIRTUALENVS_*",
@@ -26,7 +26,7 @@ var inherited = []string{
 }
 
 // toolDirs returns the directories in which tools such as pyenv, nvm and Go keep their interpreters,
-// packages and caches by default. The parameter "home" is the user's real home directory. Each key
+// packages and caches by default. The home parameter is the user's real home directory. Each key
 // of the result is the environment variable that tells a tool where such a directory is. The value
 // is "" if the variable should get no default.
 //
@@ -99,7 +99,7 @@ func inheritedVariables() (variables []string) {
 			ok, _ := path.Match(pattern, name) // the patterns are valid
 			return ok
 		}
-		if slices.ContainsFunc(inherited, matches) {
+		if slices.ContainsFunc(inheritedPatterns, matches) {
 			variables = append(variables, variable)
 		}
 	}

@@ -29,15 +29,15 @@ type PlayFunc func(scenario.Scenario) (*executor.Result, error)
 // the work. The function sets s.Probe itself.
 //
 // If no replica takes over, the others may not have been ready yet when the crash came. So a
-// CrashFunc may try again with a later crash. If the parameter "strict" is true, which means that
+// CrashFunc may try again with a later crash. If the strict parameter is true, which means that
 // the user gave --strict, it must first repeat the early crash, so that the missing takeover can be
 // confirmed.
 type CrashFunc func(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error)
 
-// Measure measures an application with two runs. The result "calm" is the run without a fault, and
-// its Scenario.Probe has the profile. The result "crash" is the run that measureCrash returns. It
+// Measure measures an application with two runs. The first result is the run without a fault, and
+// its Scenario.Probe has the profile. The second result is the run that measureCrash returns. It
 // may be nil if the run without a fault already has a violation.
 func Measure(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, strict bool, measureCrash CrashFunc,
@@ -65,8 +65,8 @@ func Measure(
 	return calm, crash, nil
 }
 
-// PlayCrash plays and checks s.Probe, a probe with a crash, and returns the last run. The function
-// "hit" reports whether the crash in a run came at the intended moment, such as while the victim was
+// PlayCrash plays and checks s.Probe, a probe with a crash, and returns the last run. The hit
+// function reports whether the crash in a run came at the intended moment, such as while the victim was
 // the leader. PlayCrash repeats the probe if hit(r) is false, or if the server does not start. It
 // makes at most workload.Attempts runs.
 func PlayCrash(
@@ -96,9 +96,9 @@ type Planner struct {
 	Calm *executor.Result
 	// Crashes are all runs of the measurement that had a crash, in order.
 	Crashes []*executor.Result
-	// The field "crash" is the run in which the time of a takeover was measured. It may be nil if the
-	// run without a fault had a violation; see Measure.
-	crash *executor.Result
+	// crashRun is the run in which the time of a takeover was measured. It may be nil if the run
+	// without a fault had a violation; see Measure.
+	crashRun *executor.Result
 }
 
 // MeasureApplication measures the application as the function Measure does, and sets the profile.
@@ -119,7 +119,7 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 		}
 		return r, err
 	}
-	if _, e.crash, err = Measure(ctx, e.repeatingCalm(ctx, play), e.Scenario, e.Strict, e.repeatingCrash(measureCrash)); err != nil {
+	if _, e.crashRun, err = Measure(ctx, e.repeatingCalm(ctx, play), e.Scenario, e.Strict, e.repeatingCrash(measureCrash)); err != nil {
 		if e.Calm != nil {
 			e.adoptCalm() // its violations count in spite of the error
 		}
@@ -134,13 +134,13 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 // Run plans the probes, and runs them all. It adds the two probes that have no fault, and calls
 // planFaults to add the others.
 //
-// The argument "lease" is the ttl with which the probes are checked. It serves only to advise the
+// The lease argument is the ttl with which the probes are checked. It serves only to advise the
 // user.
 func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func()) error {
 	// noteFailsIfHeld looks at the probes that have run, so call it last. Call it after an error too,
 	// because the user may still get a summary of those probes.
 	defer e.noteFailsIfHeld()
-	if e.crash == nil {
+	if e.crashRun == nil {
 		// The replicas have failed even without a fault, so report only that run.
 		e.Adopt(e.Calm)
 		e.Incomplete = "the probes with a fault were left out, since the replicas fail without one"
@@ -186,7 +186,7 @@ func (e *Planner) adoptCrashes() {
 	for _, r := range e.Crashes {
 		// A missing takeover is a violation only in the last of these runs. In an earlier run, the surviving
 		// replica may not have been ready yet.
-		missed := r != e.crash && excuseMissingTakeover(r)
+		missed := r != e.crashRun && excuseMissingTakeover(r)
 		// tooEarly means that the takeover was missed, and that the measurement then had to give the
 		// replica more time. With --strict, such a run is reported too.
 		tooEarly := missed && e.Strict && r.Scenario.Probe.Profile.Work.Ready < e.Profile.Work.Ready

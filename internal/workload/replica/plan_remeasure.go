@@ -71,7 +71,7 @@ func takeoverBegan(crash *executor.Result) time.Duration {
 	return crashed
 }
 
-// untilUnspoiled calls the function "measure" until its result is not spoiled, and returns the last
+// untilUnspoiled calls the measure function until its result is not spoiled, and returns the last
 // result. It gives up after workload.Attempts calls. It also gives up if a spoiled run without a
 // fault shows a possible violation, because a repetition would replace that run in e.Calm, and so
 // hide the violation.
@@ -112,7 +112,7 @@ func spoilsProfile(calm *executor.Result) bool {
 }
 
 // inflates reports whether the stalls of r may have added too much to a time that was measured in r. The
-// argument "usual" is that of limits.StallInMeasurement.
+// usual argument is that of limits.StallInMeasurement.
 func inflates(r *executor.Result, measured, usual time.Duration) bool {
 	p := &r.Params
 	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool {

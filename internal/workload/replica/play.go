@@ -113,7 +113,7 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, hooks Hooks) 
 // NewGroup returns the group for the probe of s, or a set-up error if the backend is simulated. The
 // group has no replicas and no driver until it is played.
 //
-// The argument "params" is the workload's function that returns the checker's parameters for a
+// The params argument is the workload's function that returns the checker's parameters for a
 // scenario; see [Params].
 func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenario.Scenario) history.Params) (*Group, error) {
 	if scenario.Simulated(s.Backend) {
@@ -126,7 +126,7 @@ func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenar
 		site:     site{app: app, scenario: s, lock: fmt.Sprintf("lock-%09d", rand.IntN(1e9))},
 	}
 	g.secrets = secretsOf(app)
-	g.advances = worklog.Progress(s.Probe.Profile.Work)
+	g.showsProgress = worklog.Progress(s.Probe.Profile.Work)
 	return g, nil
 }
 
@@ -163,9 +163,9 @@ func (g *Group) generate() (*executor.Result, error) {
 	ctx, cancel := context.WithTimeout(g.d.Context(), 10*FirstStartLimit)
 	defer cancel()
 	if err := g.shell(ctx, env, g.app.Setup, func(string) {}); err != nil {
-		return nil, setupError("the set-up command failed: %v%s%s", err, EnvironmentNote, lastOutput("command", g.command.Load()))
+		return nil, setupError("the set-up command failed: %v%s%s", err, EnvironmentNote, lastOutput("command", g.commandProcess.Load()))
 	}
-	g.command.Store(nil)
+	g.commandProcess.Store(nil)
 	// On return, stop the load, and then wait for its goroutine.
 	loading, stopLoad := context.WithCancel(g.d.Context())
 	defer g.d.Go(func() { g.runLoad(loading, env) })()
@@ -187,13 +187,13 @@ func (g *Group) shell(ctx context.Context, env *environment, line string, onLine
 		return err
 	}
 	defer context.AfterFunc(ctx, p.Kill)()
-	// A set-up error shows the last output of the process in g.command. The load is run again and
+	// A set-up error shows the last output of the process in g.commandProcess. The load is run again and
 	// again, so an earlier process may be there. Replace it only once p has exited. For example, if
 	// the load always fails, the earlier process has printed why, while p may have printed nothing
 	// yet.
-	g.command.CompareAndSwap(nil, p)
+	g.commandProcess.CompareAndSwap(nil, p)
 	g.throttle(p) // returns when p has exited
-	g.command.Store(p)
+	g.commandProcess.Store(p)
 	return p.Result()
 }
 
@@ -273,7 +273,7 @@ func markTimeouts(h history.Events, requests []wire.Request, lease time.Duration
 //
 // The result's TTL is the ttl that the application's requests state, as in "SET lock id PX 5000".
 // Failing that, it is the one that the user declared with --ttl. If neither is known, the result's
-// Contract says that the lock has no lease. TTL is then the parameter "ttl", because a probe still
+// Contract says that the lock has no lease. TTL is then the ttl parameter, because a probe still
 // needs some duration from which to derive its waits and time limits.
 func Params(kind history.Kind, s scenario.Scenario, ttl history.Duration) history.Params {
 	m := s.Probe.Profile

@@ -34,11 +34,11 @@ type journal struct {
 	hooks Hooks
 
 	// mu guards Replica.state in every replica. It is also held during each call of
-	// journal.advances and hooks.Event. See Group.Lock.
+	// journal.showsProgress and hooks.Event. See Group.Lock.
 	mu sync.Mutex
-	// The function "advances" reports whether an event shows the application making progress; see
+	// showsProgress reports whether an event shows the application making progress; see
 	// worklog.Progress. It remembers earlier events, so it must be called for each event in turn.
-	advances func(history.Event) bool
+	showsProgress func(history.Event) bool
 }
 
 // A State sums up what a replica has done so far, in all its processes. Times count from the start of
@@ -76,21 +76,21 @@ type Replica struct {
 	env     *environment  // the values of the placeholders, and the application's variables
 	delay   time.Duration // the time from the exit of a process to the start of the next process
 
-	// The mutex "starting" is held while a process starts, and Crash waits for it. Otherwise a crash
-	// fault could come when a start is under way but there is no process to kill yet, and the new
-	// process would survive the fault.
-	starting sync.Mutex
+	// startMu is held while a process starts, and Crash waits for it. Otherwise a crash fault could
+	// come when a start is under way but there is no process to kill yet, and the new process would
+	// survive the fault.
+	startMu sync.Mutex
 	// wanted reports whether the application should run. Clearing it prevents the next start, but
 	// does not end the current process.
 	wanted atomic.Bool
-	// wake tells Run that the flag "wanted" has been set. It has a buffer of one, so that no signal
+	// wake tells Run that r.wanted has been set. It has a buffer of one, so that no signal
 	// is lost.
 	wake chan struct{}
 	// process is the latest process, which may have exited. It is nil before the first start.
 	process atomic.Pointer[live.Process]
-	// The field "killed" is the time at which a crash fault killed the latest process, in nanoseconds
-	// since the start of the probe. It is 0 if the process has not been killed.
-	killed atomic.Int64
+	// killedAt is the time at which a crash fault killed the latest process, in nanoseconds since the
+	// start of the probe. It is 0 if the process has not been killed.
+	killedAt atomic.Int64
 }
 
 const (
@@ -126,10 +126,10 @@ func (r *Replica) Index() int { return r.index }
 // Crash implements world.Client. The world calls it just before it kills the replica's process. The
 // application then stays down until Start is called.
 func (r *Replica) Crash() {
-	r.starting.Lock()
-	defer r.starting.Unlock()
+	r.startMu.Lock()
+	defer r.startMu.Unlock()
 	r.wanted.Store(false)
-	r.killed.Store(int64(r.d.Now()))
+	r.killedAt.Store(int64(r.d.Now()))
 }
 
 // Run implements world.Client. It runs one process after another whenever the application is wanted,
@@ -164,7 +164,7 @@ func (r *Replica) runOnce(ctx context.Context) error {
 	defer context.AfterFunc(ctx, p.Kill)()
 	<-p.Done()
 	e := history.Event{Op: history.OpExit, Phase: history.OK, Detail: "exits"}
-	if killed := r.killed.Load(); killed > 0 && p.Result() != nil {
+	if killed := r.killedAt.Load(); killed > 0 && p.Result() != nil {
 		// A fault has killed the process, so the exit is not the application's failure.
 		e.At = killed
 		e.Phase = history.Info
@@ -187,8 +187,8 @@ func (r *Replica) runOnce(ctx context.Context) error {
 // Each line that the process prints goes to hooks.Line. If the hook asks for the line to be
 // recorded, and the line is not blank, the line is added to the history and passed to said.Add.
 func (r *Replica) launch(said *lastwords.Log) (*live.Process, error) {
-	r.starting.Lock()
-	defer r.starting.Unlock()
+	r.startMu.Lock()
+	defer r.startMu.Unlock()
 	if !r.wanted.Load() {
 		return nil, nil
 	}
@@ -211,7 +211,7 @@ func (r *Replica) launch(said *lastwords.Log) (*live.Process, error) {
 	} else if err != nil {
 		return nil, setupError("%v"+EnvironmentNote, err)
 	}
-	r.killed.Store(0)
+	r.killedAt.Store(0)
 	r.process.Store(p)
 	r.d.Notify()
 	return p, nil
@@ -262,7 +262,7 @@ func (r *Replica) Note(e history.Event) {
 	if r.hooks.Event != nil {
 		r.hooks.Event(e)
 	}
-	if r.advances(e) {
+	if r.showsProgress(e) {
 		s.Progress = max(s.Progress, e.Time())
 	}
 	e.Detail = strings.ToValidUTF8(r.secrets.Slice(e.Detail, 0, min(len(e.Detail), maxText)), "")
@@ -291,10 +291,10 @@ func (r *Replica) StatusLocked() State { return r.state }
 // fault.KillMain kills that process, but not its children. After such a fault, Runs keeps returning
 // true until the children have exited too.
 func (r *Replica) Runs() bool {
-	// If the method "launch" is starting a process, wait until it has stored the process in
+	// If the launch method is starting a process, wait until it has stored the process in
 	// r.process. Otherwise Runs could return false although the new process is already working.
-	r.starting.Lock()
-	defer r.starting.Unlock()
+	r.startMu.Lock()
+	defer r.startMu.Unlock()
 	p := r.process.Load()
 	if p == nil {
 		return false
@@ -318,11 +318,11 @@ func setupError(format string, args ...any) error {
 }
 
 // lastOutput returns the last lines that p has printed, for the end of an error message. The lines
-// get the heading "last output of the X", where X is the argument "whose". The result is "" if p is
+// get the heading "last output of the X", where X is the source. The result is "" if p is
 // nil or has printed nothing.
-func lastOutput(whose string, p *live.Process) string {
+func lastOutput(source string, p *live.Process) string {
 	if p == nil {
 		return ""
 	}
-	return p.Quote(whose)
+	return p.Quote(source)
 }

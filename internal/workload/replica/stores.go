@@ -17,15 +17,15 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// The type "store" says how applications usually find one kind of server. Its variables and settings
-// have the form NAME=VALUE, and the values may contain placeholders such as {address}.
+// A store says how applications usually find one kind of server. Its variables and settings have the
+// form NAME=VALUE, and the values may contain placeholders such as {address}.
 type store struct {
 	// url is the template for the placeholder {url}.
 	url string
-	// The field "variables" has the environment variables that decide which server an application
-	// reaches. They are set even if another store is under test, because an unset variable could lead
-	// to the user's own server. For example, if REDIS_URL is unset, the application may take its
-	// value from the user's .env file, or connect to localhost by default.
+	// variables has the environment variables that decide which server an application reaches. They
+	// are set even if another store is under test, because an unset variable could lead to the user's
+	// own server. For example, if REDIS_URL is unset, the application may take its value from the
+	// user's .env file, or connect to localhost by default.
 	variables []string
 	// settings are further variables, such as a user name. They are set only if this store is under
 	// test.
@@ -44,11 +44,11 @@ var awsVariables = []string{
 }
 
 // sqlVariables are the variables that PostgreSQL and MariaDB share, such as DATABASE_URL.
-var sqlVariables = with(named("DATABASE", "DB"), "SQLALCHEMY_DATABASE_URI={url}")
+var sqlVariables = extended(variablesFor("DATABASE", "DB"), "SQLALCHEMY_DATABASE_URI={url}")
 
-// The function "named" returns the variables that applications commonly derive from the names of a
-// store. For the name REDIS, they are REDIS_URL, REDIS_HOST, REDIS_PORT and so on.
-func named(names ...string) (variables []string) {
+// variablesFor returns the variables that applications commonly derive from the names of a store.
+// For the name REDIS, they are REDIS_URL, REDIS_HOST, REDIS_PORT and so on.
+func variablesFor(names ...string) (variables []string) {
 	for _, name := range names {
 		for _, suffix := range []string{
 			"URL={url}", "URI={url}", "DSN={url}", "ADDR={address}", "ADDRESS={address}", "HOST={host}", "PORT={port}",
@@ -59,22 +59,21 @@ func named(names ...string) (variables []string) {
 	return variables
 }
 
-// The function "with" appends the further arguments to a copy of the first, and returns that copy.
-func with(shared []string, more ...string) []string { return slices.Concat(shared, more) }
+// extended appends the further arguments to a copy of the first, and returns that copy.
+func extended(shared []string, more ...string) []string { return slices.Concat(shared, more) }
 
-// The map "stores" has an entry for each kind of server. The key for a backend is the backend's name
-// up to the first hyphen. For example, the backends redis and redis-quorum both have the key
-// "redis".
+// stores has an entry for each kind of server. The key for a backend is the backend's name up to the
+// first hyphen. For example, the backends redis and redis-quorum both have the key "redis".
 var stores = map[string]store{
-	"consul":   {url: "http://{address}", variables: with(named("CONSUL"), "CONSUL_HTTP_ADDR={address}")},
+	"consul":   {url: "http://{address}", variables: extended(variablesFor("CONSUL"), "CONSUL_HTTP_ADDR={address}")},
 	"docstore": {url: "http://{address}", variables: []string{"FIRESTORE_EMULATOR_HOST={address}"}},
 	"dynamodb": {
 		url:       "http://{address}",
-		variables: with(awsVariables, "AWS_ENDPOINT_URL_DYNAMODB={url}", "LOCKPROOF_DYNAMODB_ENDPOINT={url}"),
+		variables: extended(awsVariables, "AWS_ENDPOINT_URL_DYNAMODB={url}", "LOCKPROOF_DYNAMODB_ENDPOINT={url}"),
 	},
 	"etcd": {
 		url:       "http://{address}",
-		variables: with(named("ETCD"), "ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}"),
+		variables: extended(variablesFor("ETCD"), "ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}"),
 	},
 	backend.Kubernetes: {
 		url:       "https://{address}",
@@ -83,16 +82,16 @@ var stores = map[string]store{
 	},
 	"mariadb": {
 		url: "mysql://{user}:{password}@{address}/{namespace}",
-		variables: with(slices.Concat(sqlVariables, named("MYSQL", "MARIADB")),
+		variables: extended(slices.Concat(sqlVariables, variablesFor("MYSQL", "MARIADB")),
 			"MYSQL_TCP_PORT={port}", "MYSQL_UNIX_PORT="+os.DevNull,
 		),
 		settings: []string{"MYSQL_USER={user}", "MYSQL_PASSWORD={password}", "MYSQL_PWD={password}"},
 	},
-	"mongodb": {url: "mongodb://{address}/?directConnection=true", variables: named("MONGODB", "MONGO")},
-	"nats":    {url: "nats://{address}", variables: named("NATS")},
+	"mongodb": {url: "mongodb://{address}/?directConnection=true", variables: variablesFor("MONGODB", "MONGO")},
+	"nats":    {url: "nats://{address}", variables: variablesFor("NATS")},
 	"postgres": {
 		url: "postgresql://{user}@{address}/postgres?sslmode=disable",
-		variables: with(slices.Concat(sqlVariables, named("POSTGRES", "POSTGRESQL")), "LOCKPROOF_POSTGRES_URL={url}",
+		variables: extended(slices.Concat(sqlVariables, variablesFor("POSTGRES", "POSTGRESQL")), "LOCKPROOF_POSTGRES_URL={url}",
 			// PGHOSTADDR and PGSERVICE are left unset, because some drivers refuse to start if either
 			// is set, even to an empty value.
 			"PGHOST={host}", "PGPORT={port}",
@@ -101,18 +100,18 @@ var stores = map[string]store{
 	},
 	"redis": {
 		url: "redis://{address}/0",
-		variables: with(named("REDIS", "VALKEY"), "LOCKPROOF_REDIS_URL={url}",
+		variables: extended(variablesFor("REDIS", "VALKEY"), "LOCKPROOF_REDIS_URL={url}",
 			// Celery, a task queue for Python, stores the results of tasks on the server that
 			// CELERY_RESULT_BACKEND names. That variable is set to "" and not to {url}, because a URL
 			// would turn this feature on in an application that does not use it.
 			"BROKER_URL={url}", "CELERY_BROKER_URL={url}", "CELERY_RESULT_BACKEND=",
 		),
 	},
-	"s3":        {url: "http://{address}", variables: with(awsVariables, "AWS_ENDPOINT_URL_S3={url}")},
-	"zookeeper": {url: "zk://{address}", variables: with(named("ZOOKEEPER"), "ZOOKEEPER_HOSTS={address}")},
+	"s3":        {url: "http://{address}", variables: extended(awsVariables, "AWS_ENDPOINT_URL_S3={url}")},
+	"zookeeper": {url: "zk://{address}", variables: extended(variablesFor("ZOOKEEPER"), "ZOOKEEPER_HOSTS={address}")},
 
 	// These servers are not backends. They are listed so that their variables lead to closedAddress.
-	"amqp": {url: "amqp://{address}/", variables: named("AMQP", "RABBITMQ")},
+	"amqp": {url: "amqp://{address}/", variables: variablesFor("AMQP", "RABBITMQ")},
 	"aws": {
 		url:       "http://{address}",
 		variables: []string{"AWS_ENDPOINT_URL_SNS={url}", "AWS_ENDPOINT_URL_SQS={url}", "AWS_ENDPOINT_URL_STS={url}"},

@@ -54,19 +54,19 @@ type Classifier struct {
 	// pattern is the user's pattern of work. It is nil if the default definition of work on
 	// Kubernetes applies.
 	pattern *regexp.Regexp
-	// The field "request" is the part of the user's pattern before the Arrow. For the pattern
-	// "INCR count -> 7", it is "INCR count". It recognizes an attempt at work that has no reply yet,
-	// or whose reply does not match the pattern. If that part is not a valid expression or matches
-	// everything, the field has the whole pattern.
-	request *regexp.Regexp
-	// The field "ordinary" is the set of the kinds of requests (see kindOf) for which an ambiguous
-	// reply is an ordinary result and not a refusal.
-	ordinary map[string]bool
-	// The field "learns" is true in the first run, in which IsWork fills in c.ordinary.
-	learns bool
-	// The field "applied" is the set of the kinds of requests for which the first replica has had a
-	// reply that is clearly a success. Only the method "learn" uses it.
-	applied map[string]bool
+	// requestPattern is the part of the user's pattern before the Arrow. For the pattern "INCR count
+	// -> 7", it is "INCR count". It recognizes an attempt at work that has no reply yet, or whose
+	// reply does not match the pattern. If that part is not a valid expression or matches everything,
+	// the field has the whole pattern.
+	requestPattern *regexp.Regexp
+	// ordinaryKinds is the set of the kinds of requests (see kindOf) for which an ambiguous reply is
+	// an ordinary result and not a refusal.
+	ordinaryKinds map[string]bool
+	// learning is true in the first run, in which IsWork fills in c.ordinaryKinds.
+	learning bool
+	// appliedKinds is the set of the kinds of requests for which the first replica has had a reply
+	// that is clearly a success. Only the learn method uses it.
+	appliedKinds map[string]bool
 }
 
 // NewClassifier returns a classifier for the user's pattern of work, which is "" for the default on
@@ -74,24 +74,24 @@ type Classifier struct {
 // the first run, in which the classifier learns which ambiguous replies are ordinary.
 func NewClassifier(pattern string, measured history.Work, secrets *redact.Redactor) (c *Classifier, err error) {
 	c = &Classifier{
-		secrets:  secrets,
-		ordinary: map[string]bool{},
-		applied:  map[string]bool{},
-		learns:   measured == history.Work{},
+		secrets:       secrets,
+		ordinaryKinds: map[string]bool{},
+		appliedKinds:  map[string]bool{},
+		learning:      measured == history.Work{},
 	}
 	for kind := range strings.Lines(measured.AmbiguousWork) {
-		c.ordinary[strings.TrimSpace(kind)] = true
+		c.ordinaryKinds[strings.TrimSpace(kind)] = true
 	}
 	c.ofLock, err = regexp.Compile(measured.LockRequests)
 	if err != nil || pattern == "" {
 		return c, err
 	}
 	c.pattern, err = regexp.Compile(pattern)
-	c.request = c.pattern
+	c.requestPattern = c.pattern
 	// Use the part before the arrow only if it is a valid expression that does not match everything.
 	before, _, _ := strings.Cut(pattern, Arrow)
 	if request, err := regexp.Compile(before); err == nil && !request.MatchString("") {
-		c.request = request
+		c.requestPattern = request
 	}
 	return c, err
 }
@@ -108,7 +108,7 @@ func (c *Classifier) Attempts(q wire.Request) bool {
 	if q.Background || q.File || transactionStart.MatchString(q.Text) {
 		return false
 	}
-	return c.request.MatchString(q.Text) || c.pattern.MatchString(q.Text) || c.MatchesReply(q)
+	return c.requestPattern.MatchString(q.Text) || c.pattern.MatchString(q.Text) || c.MatchesReply(q)
 }
 
 // MatchesLine reports whether a line of output matches the user's pattern of work.
@@ -144,39 +144,39 @@ func (c *Classifier) IsWork(q wire.Request) bool {
 		return false
 	}
 	kind := kindOf(q)
-	if c.learns && q.Client == script.Victim {
+	if c.learning && q.Client == script.Victim {
 		c.learn(kind, outcome)
 	}
 	// A clear success is always work. An ambiguous reply is work only if the request's kind is in
-	// c.ordinary. After the first run, c.ordinary comes from the profile, in which secrets are masked.
-	// So look up the kind with its secrets masked too.
-	return outcome == wire.Applied || c.ordinary[kind] || c.ordinary[c.secrets.String(kind)]
+	// c.ordinaryKinds. After the first run, c.ordinaryKinds comes from the profile, in which secrets
+	// are masked. So look up the kind with its secrets masked too.
+	return outcome == wire.Applied || c.ordinaryKinds[kind] || c.ordinaryKinds[c.secrets.String(kind)]
 }
 
-// learn updates c.ordinary with the outcome of one of the first replica's requests in the first run.
+// learn updates c.ordinaryKinds with the outcome of one of the first replica's requests in the first run.
 func (c *Classifier) learn(kind string, outcome wire.Outcome) {
 	switch {
 	case outcome == wire.Ambiguous:
 		// Take the reply for an ordinary result of this kind of request.
-		c.ordinary[kind] = true
-	case !c.applied[kind]:
+		c.ordinaryKinds[kind] = true
+	case !c.appliedKinds[kind]:
 		// This is the first clear success of the kind. Forget any ambiguous replies before it, because
 		// they were probably refusals after all. For example, a script returns 0 while the replica
 		// does not have the lock yet, and 1 from then on.
-		c.applied[kind] = true
-		delete(c.ordinary, kind)
+		c.appliedKinds[kind] = true
+		delete(c.ordinaryKinds, kind)
 	}
 }
 
 // StopLearning keeps the rest of the first run from changing which ambiguous replies are ordinary. A
 // workload calls it if the first replica may really be refused from now on, for example because
 // other replicas begin to compete with it for tasks.
-func (c *Classifier) StopLearning() { c.learns = false }
+func (c *Classifier) StopLearning() { c.learning = false }
 
-// Learned returns the kinds in c.ordinary, sorted and one to a line, which is the form in which the
-// profile keeps them as history.Work.AmbiguousWork.
+// Learned returns the kinds in c.ordinaryKinds, sorted and one to a line, which is the form in
+// which the profile keeps them as history.Work.AmbiguousWork.
 func (c *Classifier) Learned() string {
-	return strings.Join(slices.Sorted(maps.Keys(c.ordinary)), "\n")
+	return strings.Join(slices.Sorted(maps.Keys(c.ordinaryKinds)), "\n")
 }
 
 // varying matches a word that contains a digit. Such a word is probably a counter, a time or an ID,

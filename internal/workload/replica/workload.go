@@ -26,7 +26,7 @@ func (Defaults) Prepare(subject subjects.Subject, s *scenario.Scenario) {
 // A Play plays the probe s.Probe of the application app, as leader.Play and tasks.Play do.
 type Play func(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error)
 
-// NewPlayer returns a player for the application s.Subject. The player calls the function "play" for
+// NewPlayer returns a player for the application s.Subject. The player calls the play function for
 // each probe.
 func NewPlayer(s workload.Setting, play Play) workload.Player {
 	playProbe := func(
@@ -34,17 +34,17 @@ func NewPlayer(s workload.Setting, play Play) workload.Player {
 	) (*executor.Result, error) {
 		return play(ctx, subject.Application, probe, backends)
 	}
-	return player{Player: workload.NewPlayer(s, playProbe), setting: s}
+	return applicationPlayer{Player: workload.NewPlayer(s, playProbe), setting: s}
 }
 
-// A player is the workload.Player of an application. Each probe has processes of its own, and normally
-// a server too. They end with the probe.
-type player struct {
+// An applicationPlayer is the workload.Player of an application. Each probe has processes of its own,
+// and normally a server too. They end with the probe.
+type applicationPlayer struct {
 	workload.Player
 	setting workload.Setting
 }
 
-func (p player) Lane(script.Probe) workload.Lane {
+func (p applicationPlayer) Lane(script.Probe) workload.Lane {
 	if Collide(p.setting.Subject.Application, p.setting.Backend, p.setting.Backends) {
 		return workload.ServerLane
 	}

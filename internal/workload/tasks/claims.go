@@ -13,10 +13,10 @@ import (
 	"github.com/lockproof/lockproof/internal/worklog"
 )
 
-// The method "tells" reports whether q tells its process the ID of the task t: the reply has the
-// ID, and the request does not. For a message that the server has pushed, only the reply matters,
-// because the process sent no request.
-func (x *traffic) tells(q *request, t *worklog.Task) bool {
+// revealsID reports whether q tells its process the ID of the task t: the reply has the ID, and the
+// request does not. For a message that the server has pushed, only the reply matters, because the
+// process sent no request.
+func (x *traffic) revealsID(q *request, t *worklog.Task) bool {
 	return x.mentions(q.Reply, t) && (q.Pushed || !x.mentions(q.arguments, t))
 }
 
@@ -24,7 +24,7 @@ func (x *traffic) tells(q *request, t *worklog.Task) bool {
 // began, or nil.
 func (x *traffic) lastTold(requests []*request, r taskRun) *request {
 	for _, q := range slices.Backward(requests) {
-		if q.process == r.Process && q.Sent <= r.From && x.tells(q, r.task) {
+		if q.process == r.Process && q.Sent <= r.From && x.revealsID(q, r.task) {
 			return q
 		}
 	}
@@ -41,13 +41,13 @@ func (x *traffic) handsOutTasks(requests []*request) bool {
 // the server for a task. That is assumed if some of them find nothing, and those that find
 // something are more than half as many as the task runs.
 func (x *traffic) isFetch(requests []*request) bool {
-	found := len(finding(requests))
+	found := len(withResults(requests))
 	return found > len(x.runs)/2 && slices.ContainsFunc(requests, func(q *request) bool { return findsNothing(q.Request) })
 }
 
-// The function "finding" returns those of the requests that found something: their reply arrived,
-// and was neither empty nor a refusal.
-func finding(requests []*request) []*request {
+// withResults returns those of the requests that found something: their reply arrived, and was
+// neither empty nor a refusal.
+func withResults(requests []*request) []*request {
 	return slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return q.Answered == 0 || findsNothing(q.Request) })
 }
 
@@ -65,7 +65,7 @@ func (x *traffic) claims() (events history.Events) {
 		}
 		for _, q := range x.byKind[kind] {
 			for _, t := range x.log.Tasks {
-				if x.tells(q, t) {
+				if x.revealsID(q, t) {
 					first := fetchOf(q, fetches)
 					// A reply that never arrived has no time, so take the earliest that it can have had.
 					at := cmp.Or(first.Answered, first.Delivered, first.Sent)

@@ -19,14 +19,13 @@ import (
 
 // A taskTracker follows the tasks of one probe.
 type taskTracker struct {
-	// The field "begins" is the pattern of --task. It matches where a task begins, and captures the
-	// task's ID.
-	begins *regexp.Regexp
-	// The field "done" is the pattern of --done. It matches where a task ends, and captures the
-	// task's ID. It is nil if the user gave none.
-	done *regexp.Regexp
-	// The field "log" is the task log: the events so far, grouped by task. The group's mutex guards
-	// it.
+	// beginPattern is the pattern of --task. It matches where a task begins, and captures the task's
+	// ID.
+	beginPattern *regexp.Regexp
+	// donePattern is the pattern of --done. It matches where a task ends, and captures the task's ID.
+	// It is nil if the user gave none.
+	donePattern *regexp.Regexp
+	// log is the task log: the events so far, grouped by task. The group's mutex guards it.
 	log worklog.TaskLog
 }
 
@@ -58,13 +57,13 @@ func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
 // noteTask records that r has begun or finished a task, if one of the texts matches --task or
 // --done. It returns the task's ID, or "" if nothing matched.
 //
-// For a line of output, the parameter "texts" has just that line. For a request it has two texts,
+// For a line of output, the texts parameter has just that line. For a request it has two texts,
 // such as "LPOP q" and "LPOP q -> job7", because the user's pattern may be written for the request
-// alone or may include the reply. The parameter "at" is the time of the event, or 0 for the current
+// alone or may include the reply. The parameter at is the time of the event, or 0 for the current
 // time.
 func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
-	begun := g.taskID(g.tasks.begins, texts...)
-	done := g.taskID(g.tasks.done, texts...)
+	begun := g.taskID(g.tasks.beginPattern, texts...)
+	done := g.taskID(g.tasks.donePattern, texts...)
 	g.Lock()
 	// A text may match both patterns with the same ID. For example, --task 'job (\d+)' also matches
 	// "job 7 done". If r is already running that task, the text only ends the task, because a second
@@ -94,7 +93,7 @@ func (g *group) noteRequest(q wire.Request) bool {
 	if q.Outcome() == wire.Applied && q.TookEffect() == 0 {
 		return false
 	}
-	if g.requests.IsWork(q) {
+	if g.classifier.IsWork(q) {
 		g.noteTaskRequest(q)
 	}
 	return true
@@ -104,7 +103,7 @@ func (g *group) noteRequest(q wire.Request) bool {
 func (g *group) noteTaskRequest(q wire.Request) {
 	r := g.Replicas()[q.Client]
 	at := q.Sent
-	if g.requests.MatchesReply(q) {
+	if g.classifier.MatchesReply(q) {
 		// The pattern matched only together with the reply, as in "BLPOP q 0 -> job7". Such a
 		// blocking request may have been sent long before the task existed. So give the event the
 		// current time, and not the time at which q was sent.

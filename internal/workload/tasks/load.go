@@ -21,25 +21,25 @@ import (
 
 // A load is the state of the --load command. The group's mutex guards it.
 type load struct {
-	// The pattern "submits" matches the lines with which the load reports a submitted task, and
-	// captures the task's ID. It is nil if no such pattern is known.
-	submits *regexp.Regexp
-	// The list "printed" has the first replica.MaxLines lines of the load's output, from which that
-	// pattern is learned. Only At and Detail are set in each event.
+	// submitPattern matches the lines with which the load reports a submitted task, and captures the
+	// task's ID. It is nil if no such pattern is known.
+	submitPattern *regexp.Regexp
+	// printed has the first replica.MaxLines lines of the load's output, from which that pattern is
+	// learned. Only At and Detail are set in each event.
 	printed history.Events
-	// "last" is the time at which the load last reported a submitted task, or 0.
-	last time.Duration
+	// lastSubmittedAt is the time at which the load last reported a submitted task, or 0.
+	lastSubmittedAt time.Duration
 	// paused reports whether the script has paused the load; see pauseLoad.
 	paused bool
 }
 
-// The method "ignored" returns the last line of the load's output that has a digit but does not match
-// l.submits, or "" if there is none. The digit may be part of the ID of a submitted task. That
+// lastIgnoredLine returns the last line of the load's output that has a digit but does not match
+// l.submitPattern, or "" if there is none. The digit may be part of the ID of a submitted task. That
 // submission was not recorded, so the checker would not notice if the task never began. The report
-// shows the line to warn the user. l.submits must not be nil.
-func (l *load) ignored() string {
+// shows the line to warn the user. l.submitPattern must not be nil.
+func (l *load) lastIgnoredLine() string {
 	for _, line := range slices.Backward(l.printed) {
-		if hasDigit(line.Detail) && !l.submits.MatchString(line.Detail) {
+		if hasDigit(line.Detail) && !l.submitPattern.MatchString(line.Detail) {
 			return line.Detail
 		}
 	}
@@ -67,7 +67,7 @@ func (g *group) loadMustWait() bool {
 		// last time at which a task that the load has reported began for the first time.
 		var beginsOnly history.TaskProfile
 		behind := len(l.Unfinished(beginsOnly, history.Forever)) >= maxWaiting
-		return g.load.paused || behind && g.Now() < max(g.load.last, l.BacklogEnd(beginsOnly))+quiet
+		return g.load.paused || behind && g.Now() < max(g.load.lastSubmittedAt, l.BacklogEnd(beginsOnly))+quiet
 	})
 }
 
@@ -88,7 +88,7 @@ func (g *group) readLoad(line string) {
 	g.Lock()
 	defer g.Unlock()
 	e := history.Event{At: int64(g.Now()), Detail: g.Secrets().String(strings.TrimSpace(line))}
-	if g.load.submits != nil {
+	if g.load.submitPattern != nil {
 		g.noteSubmission(e)
 	}
 	if len(g.load.printed) < replica.MaxLines {
@@ -97,12 +97,12 @@ func (g *group) readLoad(line string) {
 }
 
 // noteSubmission adds a submission to the history if line.Detail, which is a line of the load's
-// output, matches g.load.submits. The captured ID must contain a digit, so that a word such as OK is
-// not taken for a task. The caller must hold the group's mutex.
+// output, matches g.load.submitPattern. The captured ID must contain a digit, so that a word such
+// as OK is not taken for a task. The caller must hold the group's mutex.
 func (g *group) noteSubmission(line history.Event) {
-	if id := g.taskID(g.load.submits, line.Detail); hasDigit(id) {
+	if id := g.taskID(g.load.submitPattern, line.Detail); hasDigit(id) {
 		e := history.Event{At: line.At, Op: history.OpSubmit, Phase: history.Info, Task: id}
-		g.load.last = e.Time()
+		g.load.lastSubmittedAt = e.Time()
 		g.tasks.log.Add(e)
 		g.Driver().Note(e)
 	}
@@ -110,22 +110,22 @@ func (g *group) noteSubmission(line history.Event) {
 
 func hasDigit(s string) bool { return strings.ContainsFunc(s, unicode.IsDigit) }
 
-// learnSubmissions tries to learn g.load.submits from the load's output so far, unless the pattern is
-// known already. If it succeeds, it records the submissions in the earlier lines, and readLoad
-// records those in later lines.
+// learnSubmissions tries to learn g.load.submitPattern from the load's output so far, unless the
+// pattern is known already. If it succeeds, it records the submissions in the earlier lines, and
+// readLoad records those in later lines.
 func (g *group) learnSubmissions() {
 	g.Lock()
 	defer g.Unlock()
-	if g.load.submits != nil {
+	if g.load.submitPattern != nil {
 		return
 	}
-	g.load.submits = submitPattern(g.load.printed, g.tasks.log.Tasks)
+	g.load.submitPattern = learnSubmitPattern(g.load.printed, g.tasks.log.Tasks)
 	for _, line := range g.load.printed {
 		g.noteSubmission(line)
 	}
 }
 
-// submitPattern returns a regular expression for the lines with which the load reports its tasks,
+// learnSubmitPattern returns a regular expression for the lines with which the load reports its tasks,
 // given the load's output and the tasks that have been seen. The expression captures the ID. The
 // result is nil if no pattern is found.
 //
@@ -133,7 +133,7 @@ func (g *group) learnSubmissions() {
 // contain an ID by chance, so the result is the first candidate that also captures the ID of a second
 // task. For example, the line "sent 1" of task 1 yields a candidate, and the line "sent 2" of task 2
 // confirms it.
-func submitPattern(lines history.Events, tasks []*worklog.Task) *regexp.Regexp {
+func learnSubmitPattern(lines history.Events, tasks []*worklog.Task) *regexp.Regexp {
 	var patterns []*regexp.Regexp // the candidates from the lines of earlier tasks
 	for _, t := range tasks {
 		var own []*regexp.Regexp // the candidates from the lines of t

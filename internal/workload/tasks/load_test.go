@@ -25,13 +25,13 @@ func TestSubmitPattern(t *testing.T) {
 			tasks = append(tasks, &worklog.Task{ID: id})
 		}
 		var got []string
-		pattern := submitPattern(lines, tasks)
+		pattern := learnSubmitPattern(lines, tasks)
 		for _, line := range lines {
 			if pattern != nil && pattern.MatchString(line.Detail) {
 				got = append(got, pattern.FindStringSubmatch(line.Detail)[1])
 			}
 		}
-		if l := (load{submits: pattern, printed: lines}); pattern != nil && l.ignored() == "" {
+		if l := (load{submitPattern: pattern, printed: lines}); pattern != nil && l.lastIgnoredLine() == "" {
 			t.Errorf("%s: no line is said to be ignored", c.output)
 		}
 		if strings.Join(got, " ") != c.want {

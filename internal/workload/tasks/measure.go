@@ -46,15 +46,15 @@ func (g *group) firstRun() {
 // startAndLearn starts the replicas of an application that has not been measured, and learns from the
 // first tasks how to read the replicas' requests and the load's output.
 func (g *group) startAndLearn() {
-	// Let one replica run alone at first, so that g.requests can learn what ambiguous replies mean.
+	// Let one replica run alone at first, so that g.classifier can learn what ambiguous replies mean.
 	// For example, a Redis script may return 0 to refuse a request, or as its normal result. Nobody
 	// competes with a lone replica, so a 0 that it keeps getting is taken to be a normal result.
 	g.startFirst(replica.FirstUnits)
 	// Learn from the first tasks how the load prints the IDs of the tasks that it submits.
 	g.learnSubmissions()
-	// Stop g.requests from learning before the other replicas start. From then on, the first replica
+	// Stop g.classifier from learning before the other replicas start. From then on, the first replica
 	// can lose a race for a task, so an ambiguous reply may really be a refusal.
-	g.requests.StopLearning()
+	g.classifier.StopLearning()
 	g.startOthers(g.measureTasks().Every.D())
 }
 
@@ -74,11 +74,11 @@ func (g *group) measureTasks() (m history.Work) {
 	requests := g.Driver().Log(0)
 	g.Lock()
 	defer g.Unlock()
-	m.AmbiguousWork = g.Secrets().String(g.requests.Learned())
+	m.AmbiguousWork = g.Secrets().String(g.classifier.Learned())
 	m.Tasks = history.TaskProfile{Ends: g.app.Done != "", Loaded: g.app.Load != ""}
-	if g.load.submits != nil {
-		m.Tasks.Submits = g.load.submits.String()
-		m.Tasks.Ignored = g.load.ignored()
+	if g.load.submitPattern != nil {
+		m.Tasks.Submits = g.load.submitPattern.String()
+		m.Tasks.Ignored = g.load.lastIgnoredLine()
 	}
 	// If a task has begun more than once, measure only the first task run.
 	var runs []*worklog.TaskRun

@@ -24,10 +24,10 @@ import (
 // do its harm during a later claim.
 const taskCall = "task"
 
-// The constant "crashed" is the kind of fault that a mechanism blames if a replica was killed. By
-// default, a crash and a lost message are both called workload.InterruptedCall. This workload keeps
-// them apart, because they harm a task in different ways and so are separate problems.
-const crashed workload.Trigger = "crashed"
+// crashedTrigger is the kind of fault that a mechanism blames if a replica was killed. By default,
+// a crash and a lost message are both called workload.InterruptedCall. This workload keeps them
+// apart, because they harm a task in different ways and so are separate problems.
+const crashedTrigger workload.Trigger = "crashed"
 
 // taskFault returns the fault that is blamed for a symptom of the probe p. That is normally the
 // probe's fault.
@@ -47,8 +47,8 @@ func taskFault(p *script.Probe) fault.Fault {
 func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	f := taskFault(r.Scenario.Probe)
 	kills := map[fault.Effect]workload.Trigger{
-		fault.Crash:     crashed,
-		fault.KillMain:  crashed,
+		fault.Crash:     crashedTrigger,
+		fault.KillMain:  crashedTrigger,
 		fault.Terminate: workload.CanceledCall,
 	}
 	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(kills[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}

@@ -33,7 +33,7 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	return e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
 }
 
-// The method "measure" measures the application. It starts probes early if it can; see plan_early.go.
+// measure finds the profile of the application. It starts probes early if it can; see plan_early.go.
 func (e *planner) measure(ctx context.Context) error {
 	if e.Subject.Application.TTL > 0 && e.SideBySide() {
 		return e.measureEarly(ctx)

@@ -22,7 +22,7 @@ import (
 // measureEarly is like MeasureApplication, but begins with a glance.
 func (e *planner) measureEarly(ctx context.Context) error {
 	// The assumed takeover tells the script to stop after a glance.
-	first := script.Probe{Script: replica.InTurn, Profile: e.assumed(history.Profile{})}
+	first := script.Probe{Script: replica.InTurn, Profile: e.assumedProfile(history.Profile{})}
 	e.Measuring("how the replicas take their first tasks")
 	glance, err := e.PlayNow(ctx, workload.Assignment{Probe: first, Sample: true})
 	switch {
@@ -59,7 +59,7 @@ func (e *planner) measureEarly(ctx context.Context) error {
 func (e *planner) startEarly(glanced history.Profile) replica.CrashFunc {
 	probe := crashProbe(glanced)
 	awaitCrash := e.Begin(workload.Assignment{Probe: probe, Sample: true})
-	e.PreviewLikely(append(replica.CalmProbes(), Probes(e.params(glanced))...), probe, e.assumed(glanced))
+	e.PreviewLikely(append(replica.CalmProbes(), Probes(e.params(glanced))...), probe, e.assumedProfile(glanced))
 	used := false
 	return func(ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool) (*executor.Result, error) {
 		if used { // stalls have spoiled the measurement, and it is being repeated
@@ -69,7 +69,7 @@ func (e *planner) startEarly(glanced history.Profile) replica.CrashFunc {
 		// The first run has shown which requests claim and acknowledge a task, so the probes that aim at
 		// those requests can be previewed too. If the crash has lost a task, they have over a minute.
 		previewed := func(p script.Probe) bool { return p.Point.Index == 0 }
-		e.PreviewLikely(slices.DeleteFunc(Probes(e.params(*m)), previewed), probe, e.assumed(*m))
+		e.PreviewLikely(slices.DeleteFunc(Probes(e.params(*m)), previewed), probe, e.assumedProfile(*m))
 		if !playsAlike(e.params(glanced), e.params(*m)) {
 			return MeasureCrash(ctx, play, s, m, strict)
 		}
@@ -102,12 +102,12 @@ func recheck(ctx context.Context, r *executor.Result, m history.Profile) {
 	workload.Recheck(ctx, r, m)
 }
 
-// The method "assumed" returns the profile m with the takeover that the user has declared.
-func (e *planner) assumed(m history.Profile) history.Profile {
+// assumedProfile returns the profile m with the takeover that the user has declared.
+func (e *planner) assumedProfile(m history.Profile) history.Profile {
 	return assume(m, e.Subject.Application.TTL)
 }
 
-// The method "params" returns the parameters of a run without a fault that has the profile m.
+// params returns the parameters of a run without a fault that has the profile m.
 func (e *planner) params(m history.Profile) history.Params {
 	s := e.Scenario
 	s.Probe = &script.Probe{Script: replica.InTurn, Profile: m}

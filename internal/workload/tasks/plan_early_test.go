@@ -78,7 +78,7 @@ func (q *fakeQueue) Begin(a workload.Assignment) func(context.Context) (*executo
 	}
 }
 
-// The method "measure" measures the queue, and returns the measured profile.
+// measure returns the profile that the planner finds for the queue.
 func (q *fakeQueue) measure(ctx context.Context, backend string, ttl history.Duration) (history.Profile, error) {
 	app := &subjects.Application{TTL: ttl}
 	q.scenario = scenario.Scenario{Kind: history.KindTasks, Backend: backend, TTL: declaredTTL, Application: app}
@@ -90,8 +90,8 @@ func (q *fakeQueue) measure(ctx context.Context, backend string, ttl history.Dur
 }
 
 func TestEarlyStart(t *testing.T) {
-	// The function "in" returns a value for fakeQueue.spoil that changes only the named run.
-	in := func(run string, change func(*executor.Result) error) func(string, *executor.Result) error {
+	// spoilRun returns a value for fakeQueue.spoil that changes only the named run.
+	spoilRun := func(run string, change func(*executor.Result) error) func(string, *executor.Result) error {
 		return func(name string, r *executor.Result) error {
 			if name != run {
 				return nil
@@ -109,17 +109,17 @@ func TestEarlyStart(t *testing.T) {
 		"no ttl":            {"redis", 0, nil, "first crash"},
 		"the user's server": {"tcp://db:1", declaredTTL, nil, "first crash"},
 		"doubtful glance": {
-			"redis", declaredTTL, in("glance", func(*executor.Result) error { return errMayBeMistaken }), "glance first crash",
+			"redis", declaredTTL, spoilRun("glance", func(*executor.Result) error { return errMayBeMistaken }), "glance first crash",
 		},
-		"glance with a bug": {"redis", declaredTTL, in("glance", func(r *executor.Result) error {
+		"glance with a bug": {"redis", declaredTTL, spoilRun("glance", func(r *executor.Result) error {
 			_, r.History = historytest.Parse("task! c0 10-20 Task=a; task! c1 11-21 Task=a")
 			return nil
 		}), "glance first crash adopt"},
-		"glance misses a long task": {"redis", declaredTTL, in("first", func(r *executor.Result) error {
+		"glance misses a long task": {"redis", declaredTTL, spoilRun("first", func(r *executor.Result) error {
 			r.Scenario.Probe.Profile.Work.Tasks.Length = history.Duration(time.Minute)
 			return nil
 		}), "glance crash preview first preview crash"},
-		"glance misses the load's IDs": {"redis", declaredTTL, in("first", func(r *executor.Result) error {
+		"glance misses the load's IDs": {"redis", declaredTTL, spoilRun("first", func(r *executor.Result) error {
 			r.Scenario.Probe.Profile.Work.Tasks.Submits = `(\d+)`
 			return nil
 		}), "glance crash preview first preview crash"},

@@ -35,7 +35,7 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 		return nil, err
 	}
 	return g.Play(ctx, backends, replica.Hooks{
-		Classifier:   g.requests,
+		Classifier:   g.classifier,
 		ClassOf:      g.chooseRequests(g.Secrets()),
 		Script:       g.play,
 		Line:         g.noteLine,
@@ -79,10 +79,9 @@ type group struct {
 	// lease is the length of the application's lease, or a substitute if the length is unknown; see
 	// Params. Many waits of a script are derived from it.
 	lease time.Duration
-	// The field "requests" sorts the replicas' requests into two classes. A request that matches
-	// --task or --done counts as work. The other requests are assumed to belong to the application's
-	// lock.
-	requests *replica.Classifier
+	// classifier sorts the replicas' requests into two classes. A request that matches --task or
+	// --done counts as work. The other requests are assumed to belong to the application's lock.
+	classifier *replica.Classifier
 	// tasks follows the application's tasks.
 	tasks taskTracker
 	// load is the state of the user's --load command.
@@ -107,16 +106,16 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	g := &group{Group: replicas, app: app, probe: replicas.Probe(), lease: Params(s).TTL}
 	m := g.probe.Profile.Work
 	either := app.Task
-	g.tasks.begins = regexp.MustCompile(app.Task)
+	g.tasks.beginPattern = regexp.MustCompile(app.Task)
 	if app.Done != "" {
-		g.tasks.done = regexp.MustCompile(app.Done)
+		g.tasks.donePattern = regexp.MustCompile(app.Done)
 		either = fmt.Sprintf("(?:%s)|(?:%s)", app.Task, app.Done)
 	}
 	if m.Tasks.Submits != "" {
-		if g.load.submits, err = regexp.Compile(m.Tasks.Submits); err != nil {
+		if g.load.submitPattern, err = regexp.Compile(m.Tasks.Submits); err != nil {
 			return nil, err
 		}
 	}
-	g.requests, err = replica.NewClassifier(either, m, g.Secrets())
+	g.classifier, err = replica.NewClassifier(either, m, g.Secrets())
 	return g, err
 }

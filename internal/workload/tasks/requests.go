@@ -31,17 +31,17 @@ type requestKinds struct {
 	secrets *redact.Redactor
 
 	mu sync.Mutex // guards previous
-	// The map "previous" has the kind of each connection's last request, not counting the start or
-	// the commit of a transaction.
-	previous map[int64]string
+	// previousKind has the kind of each connection's last request, not counting the start or the
+	// commit of a transaction.
+	previousKind map[int64]string
 }
 
-// The method "of" returns the kind of q. The kind is the operation, a colon, and the first words of
-// the arguments with # for numbers and IDs, as in "DEL: job:#".
+// classify returns the kind of q. The kind is the operation, a colon, and the first words of the
+// arguments with # for numbers and IDs, as in "DEL: job:#".
 //
 // The kind is "" for a request that has no effect by itself: the start of a transaction, or a command
 // that Redis only queues until the commit.
-func (k *requestKinds) of(q wire.Request) string {
+func (k *requestKinds) classify(q wire.Request) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	kind := strings.Replace(q.Op, "EVALSHA", "EVAL", 1) + ": " + outline(k.secrets.String(argumentsOf(q)))
@@ -50,12 +50,12 @@ func (k *requestKinds) of(q wire.Request) string {
 		return ""
 	case "COMMIT", "EXEC":
 		// All commits look alike, so tell them apart by the request that came before.
-		return kind + ", after " + k.previous[q.Connection]
+		return kind + ", after " + k.previousKind[q.Connection]
 	}
-	if k.previous == nil {
-		k.previous = map[int64]string{}
+	if k.previousKind == nil {
+		k.previousKind = map[int64]string{}
 	}
-	k.previous[q.Connection] = kind
+	k.previousKind[q.Connection] = kind
 	if q.Reply == "QUEUED" {
 		return ""
 	}
@@ -139,7 +139,7 @@ func (g *group) chooseRequests(secrets *redact.Redactor) func(wire.Request) faul
 	all := Requests(g.probe.Profile.Work.Tasks, at.Step)
 	var filter orphanFilter
 	return func(q wire.Request) fault.Class {
-		kind := kinds.of(q)
+		kind := kinds.classify(q)
 		var inRequest, inReply bool
 		if id := g.orphan.Load(); id != nil {
 			inRequest, inReply = filter.mentions(q, *id)
@@ -157,10 +157,10 @@ func (g *group) chooseRequests(secrets *redact.Redactor) func(wire.Request) faul
 	}
 }
 
-// The constant "reach" is a distance in time. A kind of request that usually comes this soon before
-// a task run is taken for a part of the claim. One that comes this soon after a task run is taken
-// for a part of the acknowledgment.
-const reach = 5 * limits.WorkSlack
+// maxDistance is a distance in time. A kind of request that usually comes this soon before a task
+// run is taken for a part of the claim. One that comes this soon after a task run is taken for a
+// part of the acknowledgment.
+const maxDistance = 5 * limits.WorkSlack
 
 // maxPerRun is how many requests of one kind there may be for each task run. A more frequent kind is
 // probably a poll, which is close to every task run by chance.
@@ -183,11 +183,11 @@ func (x *traffic) claimKinds() map[string]time.Duration {
 	before := func(q *request, r taskRun) time.Duration { return r.From - q.Answered }
 	usual := map[string]time.Duration{}
 	for kind, all := range x.byKind {
-		requests := finding(all)
+		requests := withResults(all)
 		d := x.usualDistance(requests, before)
 		// A scheduler may claim a task long before it runs the task. Such a claim is not close to the
 		// task run, and is recognized by its replies instead; see handsOutTasks and isFetch.
-		if x.handsOutTasks(requests) || len(requests) <= maxPerRun*len(x.runs) && (d < reach || x.isFetch(all)) {
+		if x.handsOutTasks(requests) || len(requests) <= maxPerRun*len(x.runs) && (d < maxDistance || x.isFetch(all)) {
 			usual[kind] = d
 		}
 	}
@@ -199,7 +199,7 @@ func (x *traffic) claimKinds() map[string]time.Duration {
 	if len(first) == 0 {
 		return usual
 	}
-	requests := finding(x.byKind[first[len(first)-1]])
+	requests := withResults(x.byKind[first[len(first)-1]])
 	for kind := range x.byKind {
 		precedes := func(q *request) bool {
 			read := q.previous
@@ -232,7 +232,7 @@ func (x *traffic) ackKinds(ends bool) map[string]time.Duration {
 			kind += noReply
 		}
 		// A batch of acknowledgments is not close to its task runs, but mentions them.
-		if d := x.usualDistance(requests, after); d < readDelay+reach || x.namesEndedTasks(requests, x.runs) {
+		if d := x.usualDistance(requests, after); d < readDelay+maxDistance || x.namesEndedTasks(requests, x.runs) {
 			usual[kind] = d
 		}
 	}
@@ -241,7 +241,7 @@ func (x *traffic) ackKinds(ends bool) map[string]time.Duration {
 
 // usualDistance returns how far a task run usually is from the closest of the given requests that
 // its process has sent. Two thirds of the task runs are at most that far from one. A request at a
-// negative distance does not count, so the function "distance" decides whether to look before or
+// negative distance does not count, so the distance function decides whether to look before or
 // after a task run.
 func (x *traffic) usualDistance(requests []*request, distance func(*request, taskRun) time.Duration) time.Duration {
 	closest := slices.Repeat([]time.Duration{history.Forever}, len(x.runs))

@@ -27,14 +27,14 @@ type recording struct {
 	id int
 }
 
-// record calls the function "each" for the tasks 1 to 6. Each task runs from 310ms to 600ms into its
+// record calls perTask for the tasks 1 to 6. Each task runs from 310ms to 600ms into its
 // second.
-func record(each func(*recording)) *recording {
+func record(perTask func(*recording)) *recording {
 	r := &recording{events: history.Events{{Op: history.OpStart}}}
 	for r.id = 1; r.id <= 6; r.id++ {
 		r.task(310, history.Invoke)
 		r.task(600, history.OK)
-		each(r)
+		perTask(r)
 	}
 	slices.SortStableFunc(r.requests, func(a, b wire.Request) int { return cmp.Compare(a.Sent, b.Sent) })
 	return r

@@ -53,7 +53,7 @@ func measureRequeue(crash *executor.Result) string {
 	found := map[string]bool{} // the kinds of which some request has found something
 	claimed := -1              // the length of the step at the last claim that has returned the orphan
 	for _, q := range crash.Requests {
-		kind := kinds.of(q)
+		kind := kinds.classify(q)
 		inRequest, inReply := filter.mentions(q, name)
 		between := f.At < q.Sent && q.Answered > 0 && q.Answered < f.At+wait
 		claims := slices.Contains(claim, kind) && (!inRequest || !slices.Contains(ack, kind))
@@ -88,13 +88,12 @@ func measureRequeue(crash *executor.Result) string {
 // in the order in which they were sent. The zero value is ready for use, and safe for concurrent use.
 type orphanFilter struct {
 	mu sync.Mutex // guards mentioned
-	// The map "mentioned" tells for each connection whether its latest transaction has mentioned the
-	// orphan.
+	// mentioned tells for each connection whether its latest transaction has mentioned the orphan.
 	mentioned map[int64]bool
 }
 
-// The method "mentions" reports whether the request q, and whether its reply, has the orphan's ID as
-// a whole word. A commit has no arguments, so it counts as mentioning what its transaction has.
+// mentions reports whether the request q, and whether its reply, has the orphan's ID as a whole
+// word. A commit has no arguments, so it counts as mentioning what its transaction has.
 func (o *orphanFilter) mentions(q wire.Request, id string) (inRequest, inReply bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -118,14 +117,14 @@ func (o *orphanFilter) mentions(q wire.Request, id string) (inRequest, inReply b
 type orphaning struct {
 	// task is the orphan. The group's mutex guards its fields other than ID.
 	task *worklog.Task
-	// The field "at" is the time of the crash.
-	at time.Duration
+	// crashedAt is the time of the crash.
+	crashedAt time.Duration
 }
 
 // recovered reports whether the orphan needs no more requeuing: it has begun again, or the crash came
 // too late to interrupt it.
 func (o orphaning) recovered(*worklog.TaskLog) bool {
-	return o.task.Done || runAfter(o.task, o.at) != nil
+	return o.task.Done || runAfter(o.task, o.crashedAt) != nil
 }
 
 // requeueClaims returns a claim of the orphan for each request at which the probe's fault fired.
@@ -144,7 +143,7 @@ func (g *group) requeueClaims(x *traffic) (events history.Events) {
 			// The fault was waiting for the latest orphan. The request may have been waiting at the server
 			// since before the crash, so go by the time of its reply, if there was one.
 			for _, o := range slices.Backward(g.orphanings) {
-				if o.at <= max(q.Sent, q.Delivered, q.Answered) {
+				if o.crashedAt <= max(q.Sent, q.Delivered, q.Answered) {
 					events = append(events, taskEvent(q.Sent, q.process, o.task, history.Options{Claims: true}))
 					break
 				}
@@ -157,11 +156,11 @@ func (g *group) requeueClaims(x *traffic) (events history.Events) {
 // disturbRequeue plays the step Requeue, and returns the replica that it last crashed during a task.
 //
 // A brief delay exposes a race only if a second replica happens to look for orphans during the delay.
-// So such a probe makes several orphans, one after the other; see races.
+// So such a probe makes several orphans, one after the other; see delayRepeats.
 func (g *group) disturbRequeue() *replica.Replica {
 	rounds := 1
 	if g.probe.Reaction == script.Brief {
-		rounds = races
+		rounds = delayRepeats
 	}
 	deadline := g.Now() + timing.RequeueRaces
 	fired := false

@@ -26,10 +26,10 @@ func (g *group) play() {
 	case g.Measures():
 		g.firstRun()
 	case isAssumed(g.probe.Profile):
-		g.steps()
+		g.playScript()
 		g.stopIfMistaken()
 	default:
-		g.steps()
+		g.playScript()
 	}
 	// ErrStuck means that no new task began or finished in time. Either the replicas are stuck, or
 	// the load stopped submitting tasks. In the first case the checker reports a violation. In the
@@ -40,11 +40,11 @@ func (g *group) play() {
 	}
 }
 
-// The method steps plays the script of a probe other than the first run. It starts the replicas, lets
-// them take some tasks, and injects the fault, if the probe has one. It then gives all tasks time to
+// playScript plays the script of a probe other than the first run. It starts the replicas, lets them
+// take some tasks, and injects the fault, if the probe has one. It then gives all tasks time to
 // finish. After a fault, it also gives each replica that is meant to run a chance to take a task. The
 // checker judges the outcome.
-func (g *group) steps() {
+func (g *group) playScript() {
 	switch {
 	case g.probe.Reaction == backlog:
 		victim, end := g.strikeBacklog()
@@ -100,7 +100,7 @@ func timeBeforeFault(p *history.Params) time.Duration {
 	return wait
 }
 
-// "period" returns how long a task may stay claimed by a replica that has died. That is one ttl, or
+// period returns how long a task may stay claimed by a replica that has died. That is one ttl, or
 // the time for which a task was seen to wait after a crash, whichever is longer.
 func (g *group) period() time.Duration { return limits.NewTiming(g.probe.Profile, g.lease).Period }
 
@@ -138,8 +138,8 @@ func (g *group) startFirst(n int) {
 	}
 }
 
-// startOthers starts the other replicas, and waits until they are ready to take tasks. The parameter
-// "every" is the time between two tasks.
+// startOthers starts the other replicas, and waits until they are ready to take tasks. The every
+// parameter is the time between two tasks.
 //
 // The starts are spread over that time, as in a rolling deployment, because schedulers that start
 // together also wake up together, which can hide a bug. For example, c0 takes the lock for a periodic
@@ -216,13 +216,13 @@ func (g *group) poll(limit time.Duration, done func(*worklog.TaskLog) bool) bool
 	return true
 }
 
-// The constant "races" is how many times a probe repeats a brief delay. The delay exposes a bug only
-// if another replica happens to act during it, so a single delay would often miss the bug.
-const races = 5
+// delayRepeats is how many times a probe repeats a brief delay. The delay exposes a bug only if
+// another replica happens to act during it, so a single delay would often miss the bug.
+const delayRepeats = 5
 
 // disturbTask injects the probe's fault, lets it last for as long as its effect and reaction
 // require, and ends it. It then restarts the victim, unless the probe says that the victim stays
-// down. A brief delay (script.Brief) needs no restart, and is injected several times; see races.
+// down. A brief delay (script.Brief) needs no restart, and is injected several times; see delayRepeats.
 // The step Requeue is left to disturbRequeue. disturbTask returns the victim, or the last one if
 // there were several.
 func (g *group) disturbTask() (victim *replica.Replica) {
@@ -231,7 +231,7 @@ func (g *group) disturbTask() (victim *replica.Replica) {
 	case g.probe.Point.Step == Requeue:
 		return g.disturbRequeue()
 	case g.probe.Reaction == script.Brief:
-		for range races {
+		for range delayRepeats {
 			victim, end = g.strike()
 			g.Driver().Sleep(timing.RaceDelay(g.lease))
 			end()
@@ -257,13 +257,13 @@ func (g *group) disturbTask() (victim *replica.Replica) {
 }
 
 // endure lets the probe's fault last for as long as its effect and reaction require, and then calls
-// the function "end", which ends the fault.
+// the end function, which ends the fault.
 func (g *group) endure(victim *replica.Replica, end func()) {
 	f := g.probe.Fault
 	m := g.probe.Profile
-	// Decide how long the fault lasts. The default, in the variable "lasts", is long enough for the
-	// victim's claims to expire and for other replicas to take its tasks.
-	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
+	// Decide how long the fault lasts. The default length is long enough for the victim's claims to
+	// expire and for other replicas to take its tasks.
+	switch length := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
 	case !g.Fired(), f.EndsAtOnce():
 		// The fault has not fired, or is over already.
 	case g.probe.Reaction == replica.Terminated:
@@ -281,10 +281,10 @@ func (g *group) endure(victim *replica.Replica, end func()) {
 		g.Kill(victim)
 	case g.probe.Reaction == resets:
 		g.Inject(fault.Fault{Effect: fault.Disconnect, Target: victim.Index()}, nil)()
-		g.Wait(lasts)
+		g.Wait(length)
 	case f.Impact() == fault.Skews && g.probe.Point.Step == Ack:
 		delayed := false
-		for range races {
+		for range delayRepeats {
 			delayed = g.delayNextAck() || delayed
 		}
 		g.SetFired(delayed) // the fault counts as fired only if an acknowledgment was delayed
@@ -296,7 +296,7 @@ func (g *group) endure(victim *replica.Replica, end func()) {
 		// case plays the short one.
 		g.Wait(timing.BriefFault(limits.TaskMargin(g.Params())))
 	default:
-		g.Wait(lasts)
+		g.Wait(length)
 	}
 	end()
 }
@@ -425,32 +425,32 @@ func (g *group) drain() {
 // tasks that c1 schedules.
 func (g *group) tryEachAlone(victim *replica.Replica) {
 	since := g.Now()
-	// "left" lists the replicas that are still running.
-	left := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
+	// survivors lists the replicas that are still running.
+	survivors := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
 	untested := func(r *replica.Replica) bool { return r.Status().Progress <= since }
-	for len(left) > 1 && g.Stopped() == nil && g.Driver().Err() == nil {
+	for len(survivors) > 1 && g.Stopped() == nil && g.Driver().Err() == nil {
 		// Allow two tasks for each replica. A healthy replica may get none, merely because the others
 		// are faster.
-		for range 2 * len(left) {
-			if slices.ContainsFunc(left, untested) {
-				g.nextTaker(left...)
+		for range 2 * len(survivors) {
+			if slices.ContainsFunc(survivors, untested) {
+				g.nextTaker(survivors...)
 			}
 		}
 		// Kill a replica other than the victim that has taken a task, which leaves the next tasks to
 		// the rest. If there is none, kill the victim, or else the first replica. Kill it between
 		// tasks, so that no task is interrupted.
-		i := slices.IndexFunc(left, func(r *replica.Replica) bool { return r != victim && !untested(r) })
+		i := slices.IndexFunc(survivors, func(r *replica.Replica) bool { return r != victim && !untested(r) })
 		if i < 0 {
-			i = max(0, slices.Index(left, victim))
+			i = max(0, slices.Index(survivors, victim))
 		}
-		g.awaitIdle(left[i])
-		g.Kill(left[i])
-		left = slices.Delete(left, i, i+1)
+		g.awaitIdle(survivors[i])
+		g.Kill(survivors[i])
+		survivors = slices.Delete(survivors, i, i+1)
 	}
 	// The last replica may still get one task with the help of those that have just died, so wait for two.
 	alone := g.Now()
 	for range 2 {
-		g.nextTaker(left...)
+		g.nextTaker(survivors...)
 	}
 	// With --done, the replica must also finish a task that it has begun alone.
 	finished := func(l *worklog.TaskLog) bool { return l.LastBegun(g.probe.Profile.Work.Tasks.Ends) > alone }

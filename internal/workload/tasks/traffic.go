@@ -66,7 +66,7 @@ func newTraffic(requests []wire.Request, log *worklog.TaskLog, secrets *redact.R
 		if q.Background || process == nil {
 			continue
 		}
-		if kind := kinds.of(q); kind != "" {
+		if kind := kinds.classify(q); kind != "" {
 			last[process] = &request{Request: q, kind: kind, arguments: argumentsOf(q), process: process, previous: last[process]}
 			x.byKind[kind] = append(x.byKind[kind], last[process])
 		}
@@ -115,7 +115,7 @@ const readDelay = limits.WorkSlack
 // earliestEnd returns the earliest time at which r can really have ended.
 func (r taskRun) earliestEnd() time.Duration { return max(r.From, r.To-readDelay) }
 
-// The method "mentions" reports whether text has the ID of the task t as a whole word.
+// mentions reports whether text has the ID of the task t as a whole word.
 //
 // A short ID may be some other number, such as a count, so a single mention proves nothing. So
 // claims and acknowledgments are taken from mentions only if that kind of request usually mentions
@@ -125,7 +125,7 @@ func (x *traffic) mentions(text string, t *worklog.Task) bool { return hasWord(t
 // hasWord reports whether text has id as a whole word. For example, "job:17" has the word 17, but "170",
 // "17ms" and "0.17" do not.
 func hasWord(text, id string) bool {
-	// "continues" reports whether the word goes on at the position i, in the direction of step.
+	// continues reports whether the word goes on at the position i, in the direction of step.
 	continues := func(i, step int) bool {
 		at := func(i int) rune {
 			if i < 0 || i >= len(text) {
