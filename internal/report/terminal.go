@@ -112,7 +112,7 @@ func (t *terminal) section(s Section) {
 	}
 	for i := range v.Findings {
 		e := &v.Findings[i]
-		t.finding(e, t.Verbose || v.features(e) && !t.told(e.Finding))
+		t.finding(e, t.Verbose || v.features(e) && !t.storyWritten(e.Finding))
 	}
 	if len(v.Findings) == 0 && v.probing != nil && v.Sample != nil {
 		t.story(finding.Finding{Run: v.Sample})
@@ -126,9 +126,9 @@ func (t *terminal) section(s Section) {
 	t.blank()
 }
 
-// The method "told" reports whether the story of f has been written. It may have been written before f
-// had an ID.
-func (t *terminal) told(f finding.Finding) bool {
+// storyWritten reports whether the story of f has been written. It may have been written before f had
+// an ID.
+func (t *terminal) storyWritten(f finding.Finding) bool {
 	return slices.ContainsFunc(t.Told, func(told finding.Finding) bool {
 		return told.ID != "" && told.ID == f.ID || told.Run == f.Run && told.Symptom.Kind == f.Symptom.Kind
 	})

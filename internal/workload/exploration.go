@@ -84,7 +84,7 @@ type Explorer interface {
 	// go on while PlayNow waits. The run is not recorded in the plan.
 	PlayNow(ctx context.Context, a Assignment) (*executor.Result, error)
 	// Begin is like PlayNow, but returns at once, so that a second run can go on beside the first. The run
-	// starts when some method next waits for a run. The function "await" waits for the run, and returns
+	// starts when some method next waits for a run. The await function waits for the run, and returns
 	// what PlayNow would. It need not be called. Until it is, the run counts as a preview; see Preview.
 	Begin(a Assignment) (await func(context.Context) (*executor.Result, error))
 	// Measure plays and checks the given probes ahead of any planned ones, and returns their runs in

@@ -72,7 +72,7 @@ func standsIn(p script.Probe, name string) bool {
 
 // CheckName returns an error if the name selects none of the possible probes, by the rules of
 // Exploration.LookUp. A possible probe at one request stands for that probe at every request of its
-// step. The parameter "subjects" names the workload's subjects in the error, as in "a library".
+// step. The subjects parameter names the workload's subjects in the error, as in "a library".
 func CheckName(name string, possible []script.Probe, subjects string) error {
 	_, rest, _ := strings.Cut(name, "/")
 	number, _, _ := strings.Cut(rest, "/")

@@ -39,7 +39,7 @@ var ranks = sync.OnceValue(func() map[history.Kind]map[string]int {
 // rank 0 are the most likely to show a bug. All probes with the same [Pattern] have the same rank,
 // whatever the subject.
 //
-// The result "likely" is false if no probe like p has given a recorded finding. All such probes share the last
+// likely is false if no probe like p has given a recorded finding. All such probes share the last
 // rank.
 func Yield(kind history.Kind, p script.Probe) (rank int, likely bool) {
 	rank, likely = ranks()[kind][Pattern(p.Name())]

@@ -45,8 +45,8 @@ func (f *Family) Kill() {
 	guard.remove(f)
 }
 
-// maxYoung is how many IDs the method "candidates" tries one by one. It is far below the 32,768 IDs that Linux has
-// by default, so the IDs cannot have come full circle after that many forks.
+// maxYoung is how many IDs the candidates method tries one by one. It is far below the 32,768 IDs
+// that Linux has by default, so the IDs cannot have come full circle after that many forks.
 const maxYoung = 8192
 
 // candidates returns some of the host's processes, among which are all members of f.

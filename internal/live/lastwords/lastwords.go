@@ -129,11 +129,11 @@ func indented(line string) bool { return strings.HasPrefix(line, " ") || strings
 const heading = "\nlast output of the "
 
 // Quote returns the last few lines of a program's output, for the end of an error message, or "" if
-// the output is empty. They get the heading "last output of the X", where X is the argument "whose".
+// the output is empty. They get the heading "last output of the X", where X is the source.
 // If they do not include the given message, which Log.Message has found, then the message comes first.
 //
 // Secrets must have been masked, because Quote cuts long lines short.
-func Quote(whose, output, message string) string {
+func Quote(source, output, message string) string {
 	if output == "" {
 		return ""
 	}
@@ -145,7 +145,7 @@ func Quote(whose, output, message string) string {
 	for i, line := range lines {
 		lines[i] = Cut(line)
 	}
-	return heading + whose + ":\n" + strings.Join(lines, "\n")
+	return heading + source + ":\n" + strings.Join(lines, "\n")
 }
 
 // Cut shortens a line of output to a length that suits an error message.

@@ -14,10 +14,10 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/tasks"
 )
 
-// The function "all" returns the workloads. A subject gets the first workload whose method Takes
-// accepts the subject. The three below together accept every subject, so a new workload must be
-// listed before them.
-func all() []workload.Workload {
+// registered returns the workloads. A subject gets the first workload whose method Takes accepts
+// the subject. The three below together accept every subject, so a new workload must be listed
+// before them.
+func registered() []workload.Workload {
 	return []workload.Workload{
 		tasks.Workload{},
 		leader.Workload{},
@@ -27,7 +27,7 @@ func all() []workload.Workload {
 
 // ForSubject returns the workload that probes a subject.
 func ForSubject(subject subjects.Subject) workload.Workload {
-	for _, w := range all() {
+	for _, w := range registered() {
 		if w.Takes(subject) {
 			return w
 		}
@@ -60,7 +60,7 @@ func ForReplay(kind history.Kind, subject subjects.Subject) (workload.Workload, 
 
 // find returns the workload of the given kind, or nil.
 func find(kind history.Kind) workload.Workload {
-	for _, w := range all() {
+	for _, w := range registered() {
 		if w.Kind() == kind {
 			return w
 		}

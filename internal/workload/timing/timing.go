@@ -28,14 +28,14 @@ import "time"
 // lets the history show that the limit was exceeded, and not merely reached.
 func Beyond(limit time.Duration) time.Duration { return time.Duration(float64(limit) * 1.125) }
 
-// MaxStretch is the most that is added to a wait to make up for stalls of the host. The parameter
-// "limit" is the normal length of the wait. Without this bound, a probe might never end on a host
+// MaxStretch is the most that is added to a wait to make up for stalls of the host. The limit
+// parameter is the normal length of the wait. Without this bound, a probe might never end on a host
 // that keeps stalling.
 func MaxStretch(limit time.Duration) time.Duration { return 4 * limit }
 
 // MinStretch is the least time that remains of a wait after it has been extended for stalls. Each
 // time a wait runs out, executor.Driver.Timer adds up the stalls so far to see whether to extend it.
-// That is slow, and a series of tiny extensions would do it again and again. The parameter "limit" is
+// That is slow, and a series of tiny extensions would do it again and again. The limit parameter is
 // the normal length of the wait.
 func MinStretch(limit time.Duration) time.Duration { return limit / 8 }
 
@@ -165,7 +165,7 @@ func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 
 func CallRecovery(lease time.Duration) time.Duration { return 2 * lease / 3 }
 
 // QuietAfterFault is how long the victim must be quiet, with no request and no reply, before the
-// player assumes that it has got over a fault. It is longer than the time between two requests of one
+// probe assumes that it has got over a fault. It is longer than the time between two requests of one
 // renewal, and much shorter than the time between two renewals.
 func QuietAfterFault(lease time.Duration) time.Duration { return lease / 25 }
 
