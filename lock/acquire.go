@@ -14,9 +14,9 @@ import (
 //
 // The error matches ErrWaitLimit (see WithWaitLimit), ErrClosed or ErrRefused, or is the
 // cause of ctx; see ErrLost for an exception. If the store was failing at the time, it also
-// matches ErrUnreachable and wraps the store's last error. A *HeldError or a Definite error proves that the lock was
-// not acquired. After any other, the client undoes its writes in the background. For that reason
-// the refusal of a write that had to be repeated does not match ErrRefused.
+// matches ErrUnreachable and wraps the store's last error. A *HeldError or a Definite error proves
+// that the lock was not acquired. After any other, the client undoes its writes in the background.
+// For that reason the refusal of a write that had to be repeated does not match ErrRefused.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lease, error) {
 	c.calls.add()
 	defer c.calls.done()

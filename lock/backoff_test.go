@@ -24,7 +24,7 @@ type lyingStore struct {
 // record and no error leave the answer to the store.
 type lie func(op, key string, n int64) (lock.Record, error)
 
-// maxLies ends a loop without a pause, in which the fake clock would stand still.
+// maxLies ends a busy loop, during which the fake clock would never advance.
 const maxLies = 5000
 
 func (s *lyingStore) answer(op, key string, honestly func() (lock.Record, error)) (lock.Record, error) {

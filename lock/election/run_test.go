@@ -393,7 +393,7 @@ type splitStore struct {
 
 func (s splitStore) Get(context.Context, string) (lock.Record, error) {
 	if s.reads.Add(1) > 1000 {
-		return lock.Record{}, lock.ErrRefused // or the fake clock would stand still
+		return lock.Record{}, lock.ErrRefused // or the fake clock would never advance
 	}
 	token := 1 + rand.N(2)
 	value := fmt.Appendf(nil, `{"v":3,"token":%d,"holder":{"id":"a","ttl_ms":3600000}}`, token)

@@ -49,7 +49,7 @@ type group struct {
 	names       int           // lock names, with Zipf popularity; default 1
 	permits     int           // if set, the call is AcquireAny on that many names
 	readers     float64       // share of calls in shared mode
-	hold, limit time.Duration // time under the lock; patience of those who give up
+	hold, limit time.Duration // time under the lock; timeout of a call that may give up
 	styles      []style       // default: patient
 	doomed      bool          // runs in the process that crashes
 }
