@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"go/types"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -159,6 +160,88 @@ func TestDocCommentsFindsViolations(t *testing.T) {
 	}
 	fine := "func f() {}\ntype t int\nfunc (t) M() {}\n// C are.\nconst (\n\tC = 1\n\tD = 2\n)\nvar (\n\tE int // is\n)\n// T is.\ntype T int\nfunc (T) String() string { return \"\" }"
 	if found := checkDocumented(bad(t, "lock/x.go", "package lock\n\n"+fine)); len(found) != 0 {
+		t.Error(found)
+	}
+}
+
+// introduced matches the start of a comment that quotes a name, or that says what kind of thing the
+// name is before it gives the name. One of the two groups is the name.
+var introduced = regexp.MustCompile(`^(?:(?:The(?: \w+){1,2} )?"(\w+)"|The (?:constant|field|function|method|type|variable) (\w+))`)
+
+// checkCommentForm rejects a comment that introduces the name that the next line declares, instead
+// of beginning with it. It covers fields and local variables too.
+func checkCommentForm(s *source) []string {
+	declared := declaredNames(s)
+	var found []string
+	for _, comment := range s.tree.Comments {
+		m := introduced.FindStringSubmatch(comment.Text())
+		if m == nil {
+			continue
+		}
+		if name := m[1] + m[2]; slices.Contains(declared[s.fset.Position(comment.End()).Line+1], name) {
+			found = append(found, s.at(comment, "begin the comment with %s, and change that name if it reads badly", name))
+		}
+	}
+	return found
+}
+
+// declaredNames returns the names that s declares, by line.
+func declaredNames(s *source) map[int][]string {
+	names := map[int][]string{}
+	add := func(e ast.Expr) {
+		line := s.fset.Position(e.Pos()).Line
+		names[line] = append(names[line], strings.TrimPrefix(types.ExprString(e), "*"))
+	}
+	ast.Inspect(s.tree, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.FuncDecl:
+			add(n.Name)
+		case *ast.TypeSpec:
+			add(n.Name)
+		case *ast.ValueSpec:
+			for _, name := range n.Names {
+				add(name)
+			}
+		case *ast.Field:
+			if len(n.Names) == 0 {
+				add(n.Type)
+			}
+			for _, name := range n.Names {
+				add(name)
+			}
+		case *ast.AssignStmt:
+			if n.Tok == token.DEFINE {
+				for _, name := range n.Lhs {
+					add(name)
+				}
+			}
+		}
+		return true
+	})
+	return names
+}
+
+func TestCommentForm(t *testing.T) {
+	for _, s := range goFiles(load(t), true) {
+		report(t, checkCommentForm(s))
+	}
+}
+
+func TestCommentFormFindsViolations(t *testing.T) {
+	for _, text := range []string{
+		"// The method \"x\" plays.\nfunc (t) x() {}",
+		"// The function x plays.\nfunc x() {}",
+		"// \"x\" plays.\nfunc x() {}",
+		"// The type \"x\" is.\ntype x int",
+		"const (\n\t// The constant \"x\" is.\n\tx = 1\n)",
+		"type t struct {\n\t// The mutex \"x\" guards.\n\tx int\n}",
+		"type t struct {\n\t// The embedded \"x\" is.\n\t*x\n}",
+		"func f() {\n\t// The variable \"x\" is\n\t// one.\n\tx := 1\n}",
+	} {
+		wantFinding(t, checkCommentForm(bad(t, "lock/x.go", "package lock\n\n"+text)), "begin the comment with x")
+	}
+	fine := "// x plays.\nfunc x() {}\n// A t is.\ntype t int\n// The build tag \"bug\" selects.\nfunc f() {}"
+	if found := checkCommentForm(bad(t, "lock/x.go", "package lock\n\n"+fine)); len(found) != 0 {
 		t.Error(found)
 	}
 }
