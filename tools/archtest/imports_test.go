@@ -36,13 +36,13 @@ var layers = []layer{
 	{dir: "fault", only: []string{}},
 	{dir: "internal/wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"fault", "internal"}},
-	{dir: "internal/worklog", only: []string{"history"}},
+	{dir: "history/worklog", only: []string{"history"}},
 	{dir: "internal/historytest", only: []string{"fault", "history"}},
-	{dir: "internal/limits", only: []string{"history"}},
+	{dir: "linearizability/limits", only: []string{"history"}},
 	{dir: "linearizability/verdict", only: []string{"internal", "history"}},
 	{dir: "internal/verdictops", only: []string{"linearizability/verdict"}},
 	{dir: "internal/symptomtext", only: []string{"linearizability/verdict"}},
-	{dir: "linearizability", only: []string{"linearizability", "fault", "internal", "history", "internal/limits"}, external: true},
+	{dir: "linearizability", only: []string{"linearizability", "fault", "internal", "history", "linearizability/limits"}, external: true},
 	{dir: "locktest/subject", only: []string{"lock", "history"}},
 	{dir: "internal/subjects", only: []string{"internal/redact", "internal/live/lastwords", "lock", "history", "locktest/subject"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault"}},
@@ -59,14 +59,14 @@ var layers = []layer{
 	{dir: "internal/workload/random"},
 	// This layer has the Workload interface, and every workload that has no line of its own, so that a new
 	// one needs none. workloadProblem has further rules.
-	{dir: "internal/workload", only: []string{"internal", "lock", "fault", "internal/wire", "history", "internal/limits", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor", "internal/workload/timing"}},
-	{dir: "internal/workload/library", only: []string{"internal", "lock", "fault", "internal/wire", "history", "internal/limits", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/executor", "internal/workload/timing", "internal/workload"}},
+	{dir: "internal/workload", only: []string{"internal", "lock", "fault", "internal/wire", "history", "linearizability/limits", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor", "internal/workload/timing"}},
+	{dir: "internal/workload/library", only: []string{"internal", "lock", "fault", "internal/wire", "history", "linearizability/limits", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/executor", "internal/workload/timing", "internal/workload"}},
 	{dir: "internal/workload/registry"},
 	{dir: "internal/explore/finding", only: []string{"history", "linearizability", "internal/executor"}},
 	{dir: "internal/explore/search"},
 	{dir: "internal/explore"},
 	{dir: "internal/workload/apptest"},
-	{dir: "internal/report", only: []string{"internal", "internal/live/lastwords", "lock", "fault", "sim", "internal/wire", "history", "internal/limits", "linearizability", "internal/executor", "internal/workload", "internal/explore"}, external: true},
+	{dir: "internal/report", only: []string{"internal", "internal/live/lastwords", "lock", "fault", "sim", "internal/wire", "history", "linearizability/limits", "linearizability", "internal/executor", "internal/workload", "internal/explore"}, external: true},
 	{dir: "locktest"},
 	{dir: "internal/servers", external: true},
 	{dir: "testbed", only: []string{"internal/executor/backend", "internal/servers"}},
@@ -92,7 +92,7 @@ func layerOf(dir string) int {
 // companions lists, for a public package, the internal packages that have the operations on its types
 // which users do not need.
 var companions = map[string][]string{
-	"history":         {"internal/worklog"},
+	"history":         {"history/worklog"},
 	"linearizability": {"internal/verdictops", "internal/symptomtext"},
 }
 

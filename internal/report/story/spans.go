@@ -6,7 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // A Span is a time in which a client did one thing, or in which a fault was active.

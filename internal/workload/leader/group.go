@@ -6,9 +6,9 @@ package leader
 import (
 	"time"
 
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // reachesProxy reports whether r has connected to its proxy, or is a service and does so within

@@ -20,7 +20,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/call"
-	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 

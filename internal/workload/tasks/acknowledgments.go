@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // A candidate is a kind of request that could be the acknowledgment of a task.

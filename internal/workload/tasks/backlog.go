@@ -9,10 +9,10 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
-	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 // In a probe with the reaction "backlog", the victim starts alone on a queue that the load has filled,

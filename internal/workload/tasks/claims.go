@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/worklog"
+	"github.com/lockproof/lockproof/history/worklog"
 )
 
 // revealsID reports whether q tells its process the ID of the task t: the reply has the ID, and the

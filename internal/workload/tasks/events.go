@@ -12,9 +12,9 @@ import (
 	"unicode"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
-	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 // A taskTracker follows the tasks of one probe.

@@ -15,8 +15,8 @@ import (
 	"unicode"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/workload/replica"
-	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 // A load is the state of the --load command. The group's mutex guards it.

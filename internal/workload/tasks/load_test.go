@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/worklog"
+	"github.com/lockproof/lockproof/history/worklog"
 )
 
 func TestSubmitPattern(t *testing.T) {

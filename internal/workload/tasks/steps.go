@@ -11,11 +11,11 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
-	"github.com/lockproof/lockproof/internal/worklog"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // play plays the script of any probe of an application with tasks, including the first run.

@@ -11,11 +11,11 @@ import (
 	"unicode"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/internal/worklog"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // A traffic has the requests and the task runs of one run.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/limits"
-	"github.com/lockproof/lockproof/internal/worklog"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // A cause is something that happened to one replica, and that can make a correct queue repeat a

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/limits"
-	"github.com/lockproof/lockproof/internal/worklog"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // A possession is the time in which one process may have had one task, from the earliest possible

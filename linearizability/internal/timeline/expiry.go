@@ -10,8 +10,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // LeaseKind returns the kind of lease against which the lock is checked. That is the declared kind,

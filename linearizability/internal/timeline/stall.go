@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // Since returns a pass like p, but without the parts of the supposed stalls that lie before the
