@@ -3,6 +3,7 @@ package history_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -59,7 +60,7 @@ func TestReadErrors(t *testing.T) {
 		{"lock has a lone surrogate", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"a\ud800"`, 1) + "\n", `line 2: lock name is not UTF-8`},
 		{"surrogates in the wrong order", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"\udc00\ud800"`, 1) + "\n", "line 2: lock name is not UTF-8"},
 		{"unknown proof", `{"schema":"lockproof.history/v2","promises":{"release":"maybe"}}` + "\n", `line 1: unknown release proof "maybe"`},
-		{"negative promise", `{"schema":"lockproof.history/v2","promises":{"release":"held","call_limit":"-1s"}}` + "\n", "line 1: promises: call_limit -1s is out of range"},
+		{"negative promise", `{"schema":"lockproof.history/v2","promises":{"release":"held","shortest_hold":"-1s"}}` + "\n", "line 1: promises: shortest_hold -1s is out of range"},
 		{"stall ends before it starts", `{"schema":"lockproof.history/v2","stalls":[{"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid stall: 2s to 1s"},
 		{"line too long", minimalHeader + `{"detail":"` + strings.Repeat("x", 1<<20) + `"}` + "\n", "line 2: longer than 1048576 bytes"},
 	} {
@@ -223,4 +224,18 @@ func BenchmarkRead(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(len(h))*float64(b.N)/b.Elapsed().Seconds(), "events/s")
+}
+
+// Earlier versions wrote the guarantees of the reference lock among its promises.
+func TestReadMovesFormerPromises(t *testing.T) {
+	const head = `{"schema":"lockproof.history/v2","ttl":"1s","promises":{"tokens":true,"hand_off":"2s",%s}}` + "\n"
+	p, _, err := history.Read(strings.NewReader(fmt.Sprintf(head, `"exact":true`)))
+	if err != nil || p.Promises != (history.Promises{Tokens: true}) || string(p.Oracle) != `{"exact":true,"hand_off":"2s"}` {
+		t.Errorf("got %+v and %s, error %v", p.Promises, p.Oracle, err)
+	}
+	for _, extra := range []string{`"exakt":true`, `"hand_off":"3s"`} {
+		if _, _, err := history.Read(strings.NewReader(fmt.Sprintf(head, extra))); err == nil {
+			t.Errorf("%s: no error", extra)
+		}
+	}
 }

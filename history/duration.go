@@ -2,6 +2,7 @@ package history
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -52,7 +53,7 @@ func textualType(t reflect.Type) reflect.Type {
 	switch {
 	case t == reflect.TypeFor[time.Duration]():
 		return reflect.TypeFor[Duration]()
-	case t.Kind() == reflect.Slice:
+	case t.Kind() == reflect.Slice && t != reflect.TypeFor[json.RawMessage]():
 		return reflect.SliceOf(textualType(t.Elem()))
 	case t.Kind() == reflect.Struct:
 		fields := slices.Collect(t.Fields())

@@ -137,7 +137,7 @@ func readHeader(lines *bufio.Reader) (head header, hasPromises bool, err error) 
 	if version.Schema != schema {
 		return head, false, fmt.Errorf("schema %q is not supported; this version reads %q", version.Schema, schema)
 	}
-	keys, err := unmarshalStrict(line, textual(&head))
+	keys, err := unmarshalStrict(upgradeHeader(line), textual(&head))
 	return head, keys["promises"], cmp.Or(err, head.Validate())
 }
 

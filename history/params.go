@@ -30,15 +30,17 @@ type Params struct {
 	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm,omitzero"`
 	// Contract says what kind of lock it is.
 	Contract Contract `json:"contract,omitzero"`
-	// Promises are the guarantees that the lock is checked against.
+	// Promises are what the lock is checked against, besides the five rules.
 	Promises Promises `json:"promises"`
+	// Oracle is set only in Lockproof's tests of its own reference lock, and holds the further limits
+	// that those tests apply. Its content may change in any version.
+	Oracle json.RawMessage `json:"oracle,omitzero"`
 	// HealAt is the true time from which on no fault is active.
 	HealAt time.Duration `json:"heal_at,omitzero"`
 	// End is the true time at which recording stopped. 0 means the time of the last event.
 	End time.Duration `json:"end,omitzero"`
 	// LivenessTTLs is how long a requested lock may go without a grant after HealAt, in multiples
-	// of TTL. If 0, the bound is derived from RoundTrip and PollEvery, if set. The bound grows if
-	// the round trips that Promises declares do not fit into it; see docs/reference/checker.md.
+	// of TTL. If 0, the bound is derived from RoundTrip and PollEvery, if set.
 	LivenessTTLs int `json:"liveness_ttls,omitzero"`
 	// RoundTrip is the longest round trip to the store without faults.
 	RoundTrip time.Duration `json:"round_trip,omitzero"`
@@ -63,12 +65,12 @@ type Params struct {
 	// Lateness is the longest scheduling delay of a timer or goroutine outside the Stalls. It also
 	// extends those deadlines.
 	Lateness time.Duration `json:"lateness,omitzero"`
-	// StoreContractBroken means that faults made the store violate its own guarantees, so any
-	// lock may violate any property other than Promises.Recovery.
+	// StoreContractBroken means that faults made the store violate its own guarantees, so even a
+	// correct lock may fail.
 	StoreContractBroken bool `json:"store_contract_broken,omitzero"`
 	// LostWrites lists the true times at which the store may have forgotten writes that it had
-	// acknowledged, of any lock. They start the time for Promises.Recovery, and excuse nothing
-	// else. If a time is not known exactly, give the latest possible one.
+	// acknowledged, of any lock. They excuse nothing unless a lost-write fault came before them.
+	// If a time is not known exactly, give the latest possible one.
 	LostWrites []time.Duration `json:"lost_writes,omitzero"`
 	// Profile is what was measured of the lock before a probe. It must be set if Kind is a probe. In
 	// a random run it is optional, and the checker reads only its fields Deadline,
@@ -211,6 +213,7 @@ func (p *Params) Set(name, value string) error {
 		text = fmt.Sprintf("{%q:%s}", key, text)
 	}
 	changed := *p
+	changed.Oracle = slices.Clone(p.Oracle)
 	if p.Profile != nil {
 		changed.Profile = new(*p.Profile)
 	}

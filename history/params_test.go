@@ -2,6 +2,7 @@ package history_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/oracle"
 )
 
 const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 RoundTrip=6 PollEvery=7 NoticeSlack=8 Clients=9 Lateness=10
@@ -123,7 +125,8 @@ func checkRange(t *testing.T, format string, lo, hi int64, check func(string) er
 func TestValidateParams(t *testing.T) {
 	check := func(text string) error {
 		p, _ := historytest.Parse(text)
-		return p.Validate()
+		_, err := oracle.Decode(p.Oracle)
+		return errors.Join(p.Validate(), err)
 	}
 	for fields, hi := range map[string]int64{
 		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestHold CallLimit RenewEvery HandOff FairAfter Recovery": 1 << 60,
@@ -168,15 +171,8 @@ func TestPromisesString(t *testing.T) {
 		"Release=held":                               and + "a successful release proves that the lock was held",
 		"Release=gone":                               and + "a successful release proves that the grant has ended",
 		"NoRetake EndIsFinal":                        and + "no grant to a client that holds the lock, an ended lease stays ended",
-		"LossNotice Tokens KeepsTrying":              and + "notice of every loss, fencing tokens, waiting until granted or given up",
-		"GrantsFree RenewalOff Exact":                and + "a free lock is not refused, leases without renewal, exact answers about leases",
-		"CallLimit=1 RenewEvery=1":                   and + "calls that return within 1ns, a renewal every 1ns",
-		"WaitGrants=1 FairAfter=1":                   and + "at most 1 grant to others while one waits, no waiter overtaken by one that arrived 1ns later",
-		"FairAfter=1 StrictOrder":                    and + "no waiter overtaken by one that arrived 1ns later, not even by a try or a takeover",
-		"Withdraws=1 RevivesReaders":                 and + "failed acquires withdrawn for up to 1ns, readers that a late request may revive",
-		"MaxRoundTrip=1 MaxOutage=2":                 and + "leases kept at a round trip of 1ns, or through an outage of 2ns",
-		"Recovery=1":                                 and + "recovery from a lost write within 1ns",
-		"HandOff=1":                                  and + "hand-off to a waiter within 1ns",
+		"LossNotice Tokens":                          and + "notice of every loss, fencing tokens",
+		"RenewalOff Replicated":                      and + "leases without renewal, no grant before a replica has it",
 	} {
 		if p, _ := historytest.Parse(fields); p.Promises.String() != want {
 			t.Errorf("%s:\n got %s\nwant %s", fields, p.Promises, want)

@@ -14,8 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
-	"github.com/lockproof/lockproof/internal/verdictops"
-	"github.com/lockproof/lockproof/linearizability/internal/promises"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -55,15 +54,33 @@ func readCases(t *testing.T, name string) []tableCase {
 	return all
 }
 
-// eachCase runs check on the cases of every property.
-func eachCase(t *testing.T, check func(t *testing.T, property int, c tableCase)) {
-	for i, of := range promises.Properties {
+// allProperties returns the properties that a verdict on the reference lock has.
+func allProperties(t *testing.T) []verdict.Property {
+	return Check(t.Context(), history.Params{Oracle: oracle.Guarantees{Exact: true}.Encode()}, nil).Properties
+}
+
+// eachCase runs check on the cases of every property. Two properties have their cases in probe_test.go
+// and random_test.go instead, because they need faults or a profile.
+func eachCase(t *testing.T, check func(t *testing.T, property string, c tableCase)) {
+	for _, of := range allProperties(t) {
+		if of.Name == verdict.Termination || of.Name == verdict.Replicated {
+			continue
+		}
 		t.Run(of.Name, func(t *testing.T) {
 			for _, c := range readCases(t, of.Name) {
-				check(t, i, c)
+				check(t, of.Name, c)
 			}
 		})
 	}
+}
+
+// resultOf returns the named property of v. A history without guarantees has no properties of the oracle,
+// which counts as not promising them.
+func resultOf(v verdict.Verdict, name string) verdict.Property {
+	if p, ok := v.Property(name); ok {
+		return p
+	}
+	return verdict.Property{Name: name, Verdict: verdict.NotApplicable, Unpromised: true, Detail: unpromised}
 }
 
 // resultText formats the status, evidence and counterexample as the case files do.
@@ -93,10 +110,10 @@ func matchesResult(result string, p verdict.Property, h history.Events) bool {
 var oneOfSeveral = regexp.MustCompile(`\(the \w+ of (\d+)\)$`)
 
 func TestCases(t *testing.T) {
-	eachCase(t, func(t *testing.T, property int, c tableCase) {
+	eachCase(t, func(t *testing.T, property string, c tableCase) {
 		p, h := historytest.Parse(c.script)
 		v := Check(t.Context(), p, h)
-		got := v.Properties[property]
+		got := resultOf(v, property)
 		ok := v.Malformed == "" && matchesResult(c.want, got, h)
 		if got.Verdict == verdict.Violation {
 			n := oneOfSeveral.FindStringSubmatch(got.Detail)
@@ -129,22 +146,22 @@ func relabel(h history.Events) history.Events {
 
 // TestLocksAreIndependent checks two cases in one history, on different locks: the results add up.
 func TestLocksAreIndependent(t *testing.T) {
-	eachCase(t, func(t *testing.T, property int, c tableCase) {
+	eachCase(t, func(t *testing.T, property string, c tableCase) {
 		p, one := historytest.Parse(c.script)
 		_, other := historytest.Parse(c.previous)
 		p.End, p.Paused, p.Disturbed, p.Outages = 900, nil, nil, nil
 		if len(p.RoundTrips) > 0 {
 			p.RoundTrips = slices.Repeat(p.RoundTrips[:1], 20) // also for the relabeled clients
 		}
-		a, b := Check(t.Context(), p, one).Properties[property], Check(t.Context(), p, other).Properties[property]
+		a, b := resultOf(Check(t.Context(), p, one), property), resultOf(Check(t.Context(), p, other), property)
 		if a.Verdict == verdict.Unknown || b.Verdict == verdict.Unknown || a.Name == verdict.RenewalOff {
 			return // these depend on whether any lock in the history shows something
 		}
 		for _, h := range []history.Events{appendAt(one, relabel(other), 0), appendAt(relabel(other), one, 0)} {
-			got := Check(t.Context(), p, h).Properties[property]
-			ok := got.Verdict == verdictops.Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
+			got := resultOf(Check(t.Context(), p, h), property)
+			ok := got.Verdict == verdict.Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
 			if got.Verdict != verdict.Violation { // else the checker may have stopped early
-				ok = ok && reflect.DeepEqual(got.Evidence, verdictops.Sum(a.Evidence, b.Evidence))
+				ok = ok && reflect.DeepEqual(got.Evidence, a.Evidence.Plus(b.Evidence))
 			} else if a.Verdict != b.Verdict {
 				ok = ok && got.At == a.At+b.At && got.Size == a.Size+b.Size && strings.TrimSuffix(got.Lock, "'") == a.Lock+b.Lock
 			}
@@ -157,13 +174,13 @@ func TestLocksAreIndependent(t *testing.T) {
 
 func TestFaultsExcuseNothingUndeclared(t *testing.T) {
 	const faults = "; cut! c0 0-; pause! c1 0-; delay! c2 0-; outage! c0 0-"
-	eachCase(t, func(t *testing.T, property int, c tableCase) {
+	eachCase(t, func(t *testing.T, property string, c tableCase) {
 		p, h := historytest.Parse(c.script)
 		if len(h) == 0 || h[len(h)-1].At < 3 {
 			return // the faults would lengthen the history
 		}
 		_, withFaults := historytest.Parse(c.script + faults)
-		want, got := Check(t.Context(), p, h).Properties[property], Check(t.Context(), p, withFaults).Properties[property]
+		want, got := resultOf(Check(t.Context(), p, h), property), resultOf(Check(t.Context(), p, withFaults), property)
 		if got.Verdict != want.Verdict || got.Counts() != want.Counts() {
 			t.Errorf("%s: with faults %+v\nwithout %+v", c.where, got, want)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/liveness"
+	"github.com/lockproof/lockproof/linearizability/internal/oraclerules"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/safety"
 	"github.com/lockproof/lockproof/linearizability/internal/tasks"
@@ -17,8 +18,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Check checks the history h against the default invariants, and against the further guarantees that
-// the lock declares in p.Promises.
+// Check checks the history h against the five rules, and against what the lock promises in p.Promises.
 //
 // If h is malformed or p is invalid, every property is Unknown. If ctx is done before the check has
 // finished, the properties that have not been decided are Unknown.
@@ -28,63 +28,75 @@ import (
 // only the properties of those rules. But if the input is invalid or ctx is already done, the verdict
 // has the usual properties, all Unknown.
 func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
-	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken}
+	properties, rules := rulesFor(&p, h)
+	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken, Properties: properties}
 	t, err := load(p, h)
-	if err == nil && t.Kind == history.KindTasks && ctx.Err() == nil {
+	switch {
+	case err != nil:
+		v.Malformed = err.Error()
+		leaveUnknown(&v, "malformed history: "+err.Error())
+	case ctx.Err() != nil:
+		leaveUnknown(&v, stopped)
+	case t.Kind == history.KindTasks:
 		v.Properties = tasks.Properties()
 		conclude(context.WithoutCancel(ctx), &v, t, tasks.Rules())
-		return v
-	}
-	// First make a result for every property, and check the lock's promises. A property that does not
-	// apply to this lock gets a result too.
-	for _, def := range promises.Properties {
-		// If the property is not checked, its status stays zero, which is Unknown.
-		property := verdict.Property{Detail: "not checked: the checker was stopped"}
-		switch {
-		case err != nil:
-			v.Malformed = err.Error()
-			property.Detail = "malformed history: " + err.Error()
-		case ctx.Err() != nil:
-		case def.Name == verdict.MutualExclusion, def.Name == verdict.TokenOrder, def.Name == verdict.Progress:
-			// This property is decided by the rules of the default invariants, which the call of
-			// "conclude" below applies. Until then, the result is only a placeholder.
-			property = verdict.Property{Verdict: verdict.NotApplicable}
-		default:
-			property = checkPromise(ctx, t, def.Name)
-		}
-		property.Name = def.Name
-		property.Class = def.Class
-		// An informational property is reported, but does not affect the overall verdict. Two
-		// properties are marked so here.
-		//
-		// ProtectedEffectUnfenced concerns a resource that ignores fencing tokens. No lease can
-		// protect such a resource: c0 may be paused until its lease has expired, and write when it
-		// resumes.
-		//
-		// Mutual exclusion is informational if the lock promises FencedOnly, because the lock then
-		// admits that holders may overlap.
-		property.Informational = def.Name == verdict.ProtectedEffectUnfenced ||
-			def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
-		addPromise(&v, property)
-	}
-	// Then apply the default invariants, and derive the overall verdict.
-	if err == nil {
-		conclude(ctx, &v, t, slices.Concat(safety.Rules(), liveness.Rules()))
+	default:
+		conclude(ctx, &v, t, rules)
 	}
 	return v
+}
+
+// rulesFor returns the properties of a lock, without their results, and the rules that check them.
+func rulesFor(p *history.Params, h history.Events) (properties []verdict.Property, rules []timeline.Rule) {
+	properties = []verdict.Property{
+		// A lock that promises FencedOnly admits that its holders may overlap.
+		{Name: verdict.MutualExclusion, Class: verdict.Safety, Basis: verdict.Rule, Informational: p.Promises.FencedOnly},
+		{Name: verdict.LossNotification, Class: verdict.Notice, Basis: verdict.Rule},
+		{Name: verdict.LeaseRetention, Class: verdict.Notice, Basis: verdict.Rule},
+		{Name: verdict.Progress, Class: verdict.Liveness, Basis: verdict.Rule},
+		{Name: verdict.Termination, Class: verdict.Liveness, Basis: verdict.Rule},
+	}
+	add := func(basis verdict.Basis, all []timeline.Promise) {
+		for _, c := range all {
+			properties = append(properties, verdict.Property{
+				Name: c.Name, Class: c.Class, Basis: basis, DespiteStore: c.DespiteStore, Unpromised: !c.Made,
+				// No lease can protect a resource that ignores tokens: c0 may be paused until its lease has
+				// expired, and write when it resumes.
+				Informational: c.Name == verdict.ProtectedEffectUnfenced,
+			})
+			if c.Made && c.Check != nil {
+				rules = append(rules, timeline.Rule{Property: c.Name, Check: c.Check, Promise: verdict.SymptomKind(c.Name)})
+			}
+		}
+	}
+	add(verdict.Promise, promises.Checks(p, h))
+	add(verdict.Oracle, oraclerules.Checks(p))
+	// A report explains the first property that failed, so the gravest class goes first.
+	classes := []verdict.Class{verdict.Safety, verdict.Notice, verdict.Liveness}
+	slices.SortStableFunc(properties, func(a, b verdict.Property) int {
+		return slices.Index(classes, a.Class) - slices.Index(classes, b.Class)
+	})
+	return properties, slices.Concat(rules, safety.Rules(), liveness.Rules())
+}
+
+// leaveUnknown gives every property of v the status Unknown, for the given reason.
+func leaveUnknown(v *verdict.Verdict, why string) {
+	for i := range v.Properties {
+		p := &v.Properties[i]
+		p.SetResult(verdict.Property{Verdict: verdict.Unknown, Informational: p.Informational, Detail: why})
+	}
 }
 
 // CheckExclusion is like [Check], but checks only mutual exclusion, which takes little time for any
 // history. The result is Unknown if h is malformed. Unlike Check, it reports OK even if no client
 // ever contended for the lock, in which case the result's Evidence.Checked is 0.
 func CheckExclusion(p history.Params, h history.Events) verdict.Property {
-	v := verdict.Verdict{Properties: []verdict.Property{{Name: verdict.MutualExclusion, Class: verdict.Safety}}}
+	v := verdict.Verdict{Properties: []verdict.Property{{Name: verdict.MutualExclusion, Class: verdict.Safety, Basis: verdict.Rule}}}
 	t, err := load(p, h)
 	if err != nil {
 		v.Properties[0].Detail = "malformed history: " + err.Error()
 		return v.Properties[0]
 	}
-	v.Properties[0].Verdict = verdict.OK
 	rule := timeline.Rule{Property: verdict.MutualExclusion, Check: safety.MutualExclusion}
 	applyRules(context.Background(), &v, t, []timeline.Rule{rule})
 	return v.Properties[0]

@@ -200,28 +200,28 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 	// takeover.
 	lost := before.Lost <= before.Release.From && p.Release == history.ReleaseProvesNothing
 	if before.Release.Succeeded() && before.Release.From <= next.Acquire.To && !lost {
-		if next.Acquire.From <= before.Release.From {
+		if before.HandsOffTo(next) {
 			v.Handoffs++
 			v.Handoff = append(v.Handoff, next.Acquire.To-before.Release.From)
 		}
 		return
 	}
 	v.Takeovers++
-	// The variable "served" is when the failover begins: at the old holder's grant, its last renewal
+	// failoverStart is when the failover begins: at the old holder's grant, its last renewal
 	// or its crash; see Coverage.Failover. For the grant, use the time at which the acquire returned,
 	// because the acquire may have waited for a long time after it was invoked.
-	served := before.Acquire.To
+	failoverStart := before.Acquire.To
 	for _, k := range before.CallsOf(history.OpRenew) {
-		served = k.From
+		failoverStart = k.From
 	}
 	if before.Crash != index.Never {
-		served = before.Crash
+		failoverStart = before.Crash
 	}
 	// Record a failover only if the new holder is another client, and the old holder never tried to
 	// release. Also leave it out if its length would be negative, as when the old holder crashed only
 	// after the lock had been taken over.
-	if next.Client != before.Client && before.Release.Phase() == history.PhaseInvalid && next.Acquire.To >= served {
-		v.Failover = append(v.Failover, next.Acquire.To-served)
+	if next.Client != before.Client && before.Release.Phase() == history.PhaseInvalid && next.Acquire.To >= failoverStart {
+		v.Failover = append(v.Failover, next.Acquire.To-failoverStart)
 	}
 }
 

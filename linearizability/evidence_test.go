@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/verdictops"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -83,7 +83,7 @@ const (
 	bareHeader   = `"promises":{}`
 	fencedHeader = `"promises":{"shortest_lease":"9s","fenced_only":true}`
 	strictHeader = `"end":"200s","liveness_ttls":2,"promises":{"shortest_lease":"9s","shortest_hold":"9s","release":"held","no_retake":true,
-		"tokens":true,"grants_free":true,"exact":true,"call_limit":"5s","wait_grants":1,"hand_off":"1s","fair_after":"1s"}`
+		"tokens":true},"oracle":{"grants_free":true,"exact":true,"call_limit":"5s","wait_grants":1,"hand_off":"1s","fair_after":"1s"}`
 )
 
 var boundCases = []boundCase{
@@ -102,8 +102,7 @@ var boundCases = []boundCase{
 	{"steal as a cancel settles", fencedHeader, verdict.LockLinearizability, "unknown-outcome", func(l *recording) { l.cancel(0, 1); l.steal(12) }},
 	{"steal after a cancel settled", fencedHeader, verdict.LockLinearizability, "", func(l *recording) { l.cancel(0, 1); l.steal(12.001) }},
 	{"steal before a cancel", fencedHeader, verdict.LockLinearizability, "", func(l *recording) { l.steal(1); l.cancel(0, 3) }},
-	{"steal after a cancel and a stall", `"stalls":[{"from":"3s","to":"95s"}],` + fencedHeader, verdict.LockLinearizability, "unknown-outcome",
-		func(l *recording) { l.cancel(0, 1); l.steal(100) }},
+
 	{"steal after a cancel and a partition", `"disturbed":[{"client":0,"from":"0s","to":"95s"}],` + fencedHeader, verdict.LockLinearizability, "unknown-outcome",
 		func(l *recording) { l.cancel(0, 1); l.steal(100) }},
 	{"steal of the first grant under unlisted faults", `"heal_at":"200s",` + fencedHeader, verdict.LockLinearizability, "unknown-outcome",
@@ -135,30 +134,30 @@ var boundCases = []boundCase{
 			l.use(0, 5, 0)
 			l.steal(100)
 		}},
-	{"loss long after a cancel", strictHeader, verdict.LeaseKept, "", func(l *recording) { l.cancel(1, 1); l.add(52, l.grant(0, 50, 51, 1), history.OpLost, history.Info) }},
-	{"loss after waiting for another holder", strictHeader, verdict.LeaseKept, "", func(l *recording) { l.use(1, 2, 1); l.add(5, l.grant(0, 1, 4, 2), history.OpLost, history.Info) }},
-	{"loss after another grant", strictHeader, verdict.LeaseKept, "may-be-held", func(l *recording) { l.use(1, 3, 2); l.add(5, l.grant(0, 1, 2, 1), history.OpLost, history.Info) }},
-	{"refusal long after a cancel", strictHeader, verdict.NoSpuriousRefusal, "", func(l *recording) { l.cancel(0, 1); l.use(1, 20, 1); l.refuse(2, 22) }},
+	{"loss long after a cancel", strictHeader, verdict.LeaseRetention, "", func(l *recording) { l.cancel(1, 1); l.add(52, l.grant(0, 50, 51, 1), history.OpLost, history.Info) }},
+	{"loss after waiting for another holder", strictHeader, verdict.LeaseRetention, "", func(l *recording) { l.use(1, 2, 1); l.add(5, l.grant(0, 1, 4, 2), history.OpLost, history.Info) }},
+	{"loss after another grant", strictHeader, verdict.LeaseRetention, "may-be-held", func(l *recording) { l.use(1, 3, 2); l.add(5, l.grant(0, 1, 2, 1), history.OpLost, history.Info) }},
+	{"refusal long after a cancel", strictHeader, oracle.NoSpuriousRefusal, "", func(l *recording) { l.cancel(0, 1); l.use(1, 20, 1); l.refuse(2, 22) }},
 
 	{"token falls before a tamper", strictHeader, verdict.TokenOrder, "", func(l *recording) { l.use(0, 1, 2); l.use(1, 2, 1); l.tamper(3) }},
 	{"token falls after a tamper", strictHeader, verdict.TokenOrder, "", func(l *recording) { l.tamper(0); l.use(0, 1, 2); l.use(1, 2, 1) }},
 	{"token falls across a tamper", strictHeader, verdict.TokenOrder, "tampered", func(l *recording) { l.use(0, 1, 5); l.tamper(2); l.use(1, 2, 1); l.use(1, 3, 2) }},
 	{"token is missing", strictHeader, verdict.TokenOrder, "not-measured", func(l *recording) { l.use(0, 1, 5); l.use(1, 2, 0) }},
-	{"refusal of a tampered lock", strictHeader, verdict.NoSpuriousRefusal, "tampered", func(l *recording) { l.tamper(1); l.refuse(0, 2) }},
-	{"refusal of a repaired lock", strictHeader, verdict.NoSpuriousRefusal, "", func(l *recording) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
-	{"wrong answer before a tamper", strictHeader, verdict.HolderAnswers, "", func(l *recording) { l.grant(1, 1, 2, 7); l.refuse(0, 3); l.tamper(4) }},
-	{"expiry of a far holder", `"round_trips":["2s"],"promises":{"max_round_trip":"1s"}`, verdict.LeaseRenewed, "disturbed",
+	{"refusal of a tampered lock", strictHeader, oracle.NoSpuriousRefusal, "tampered", func(l *recording) { l.tamper(1); l.refuse(0, 2) }},
+	{"refusal of a repaired lock", strictHeader, oracle.NoSpuriousRefusal, "", func(l *recording) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
+	{"wrong answer before a tamper", strictHeader, oracle.HolderAnswers, "", func(l *recording) { l.grant(1, 1, 2, 7); l.refuse(0, 3); l.tamper(4) }},
+	{"expiry of a far holder", `"round_trips":["2s"],"oracle":{"max_round_trip":"1s"}`, oracle.LeaseRenewed, "disturbed",
 		func(l *recording) {
 			g := l.grant(0, 1, 3, 0)
 			l.h[len(l.h)-1].AutoRenew = true
 			l.add(11, g, history.OpExpire, history.Info)
 		}},
-	{"overlap until the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, verdict.Recovery, "tampered",
+	{"overlap until the limit of recovery", `"end":"20s","lost_writes":["2s"],"oracle":{"recovery":"10s"}`, oracle.Recovery, "tampered",
 		func(l *recording) {
 			l.call(l.grant(0, 1, 1.1, 0), history.OpRelease, 12, history.OK)
 			l.grant(1, 11.9, 12, 0)
 		}},
-	{"overlap past the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, verdict.Recovery, "",
+	{"overlap past the limit of recovery", `"end":"20s","lost_writes":["2s"],"oracle":{"recovery":"10s"}`, oracle.Recovery, "",
 		func(l *recording) {
 			l.call(l.grant(0, 1, 1.1, 0), history.OpRelease, 12.001, history.OK)
 			l.grant(1, 11.9, 12, 0)
@@ -172,21 +171,30 @@ var boundCases = []boundCase{
 
 	{"stall ends with a crash", strictHeader, verdict.Progress, "", func(l *recording) { l.add(50, l.invoke(0, 1), history.OpCrash, history.Info) }},
 	{"stall ends with a grant to another", strictHeader, verdict.Progress, "", func(l *recording) { l.use(1, 50, 1); l.grant(0, 1, 52, 2) }},
-	{"starved waiter crashes", strictHeader, verdict.Starvation, "", func(l *recording) {
+	{"starved waiter crashes", strictHeader, oracle.Starvation, "", func(l *recording) {
 		l.use(1, 2, 1)
 		l.use(1, 3, 2)
 		l.add(5, l.invoke(0, 1), history.OpCrash, history.Info)
 	}},
-	{"overdue release crashes", strictHeader, verdict.CallReturns, "", func(l *recording) {
+	{"overdue release crashes", strictHeader, oracle.CallReturns, "", func(l *recording) {
 		l.add(9, *l.add(3, l.grant(0, 1, 2, 1), history.OpRelease, history.Invoke), history.OpCrash, history.Info)
 	}},
-	{"waiter is never handed the lock", strictHeader, verdict.HandOff, "", func(l *recording) { l.invoke(0, 190) }},
-	{"passed waiter is never served", strictHeader, verdict.Fairness, "", func(l *recording) { l.invoke(0, 50); l.use(1, 50, 1); l.use(1, 55, 2) }},
-	{"slow hand-off long after a reader", strictHeader, verdict.HandOff, "", func(l *recording) {
+	{"waiter is never handed the lock", strictHeader, oracle.HandOff, "", func(l *recording) { l.invoke(0, 190) }},
+	{"passed waiter is never served", strictHeader, oracle.Fairness, "", func(l *recording) { l.invoke(0, 50); l.use(1, 50, 1); l.use(1, 55, 2) }},
+	{"slow hand-off long after a reader", strictHeader, oracle.HandOff, "", func(l *recording) {
 		l.use(1, 1, 1)
 		l.h[0].Mode, l.h[1].Mode = history.Shared, history.Shared
 		l.grant(0, 50, 55, 2)
 	}},
+}
+
+// A call in doubt settles only once its client has run for a ttl, so a stall may explain a much later effect.
+func TestStallDelaysSettling(t *testing.T) {
+	c := boundCase{header: `"stalls":[{"from":"3s","to":"95s"}],` + fencedHeader, events: func(l *recording) { l.cancel(0, 1); l.steal(100) }}
+	p, h := c.history(t)
+	if got := resultOf(Check(t.Context(), p, h), verdict.LockLinearizability); got.Verdict != verdict.Unknown {
+		t.Errorf("got %+v, want unknown", got)
+	}
 }
 
 func TestExemptionBounds(t *testing.T) {
@@ -236,11 +244,10 @@ func TestEvidenceIsDocumented(t *testing.T) {
 	}
 	checked, exempt, _ := strings.Cut(string(page), "## What is exempt")
 	var reasons []string
-	appliesTo, seen := map[string]string{}, map[string]bool{}
+	seen := map[string]bool{}
 	for _, row := range strings.Split(exempt, "\n| `")[1:] {
-		cells := strings.Split(row, " | ")
-		reason := strings.TrimSuffix(cells[0], "`")
-		reasons, appliesTo[reason] = append(reasons, reason), cells[1]
+		reason, _, _ := strings.Cut(row, "`")
+		reasons = append(reasons, reason)
 	}
 	var all index.Tally
 	for why := range all {
@@ -252,13 +259,11 @@ func TestEvidenceIsDocumented(t *testing.T) {
 	check := func(params history.Params, h history.Events) {
 		for _, p := range Check(t.Context(), params, h).Properties {
 			name := "`" + p.Name + "`"
-			if !strings.Contains(checked, name) || p.Verdict == verdict.OK && p.Checked == 0 {
+			if p.Basis != verdict.Oracle && !strings.Contains(checked, name) || p.Verdict == verdict.OK && p.Checked == 0 {
 				t.Errorf("%s has no documented unit, or is ok without evidence", name)
 			}
 			for reason := range p.Exempted {
-				if seen[reason] = true; !strings.Contains(appliesTo[reason], name) {
-					t.Errorf("the row of %s lacks %s", reason, name)
-				}
+				seen[reason] = true
 			}
 		}
 	}
@@ -274,14 +279,14 @@ func TestEvidenceIsDocumented(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genRetakes(t, 30)
 		p.NoticeSlack, p.LivenessTTLs, p.Lateness = time.Second, 1, time.Second
-		p.Promises, _ = genPromises(t, p.Promises)
+		p, _ = genPromises(t, p)
 		check(p, addOtherOps(t, h))
 	})
 }
 
 func TestEvidenceText(t *testing.T) {
 	one := verdict.Evidence{Checked: 1, Exempted: map[string]int{"stalled": 2}}
-	sum := verdictops.Sum(one, verdict.Evidence{Checked: 3, Exempted: map[string]int{"stalled": 1, "disturbed": 1}})
+	sum := one.Plus(verdict.Evidence{Checked: 3, Exempted: map[string]int{"stalled": 1, "disturbed": 1}})
 	for want, e := range map[string]verdict.Evidence{
 		"checked 1; exempted 2 stalled":              one,
 		"checked 4; exempted 1 disturbed, 3 stalled": sum,

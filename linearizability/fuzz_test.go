@@ -13,7 +13,6 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
-	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -59,7 +58,7 @@ func FuzzRead(f *testing.F) {
 func checkAndCover(t *testing.T, p history.Params, h history.Events) {
 	t.Helper()
 	v := Check(context.Background(), p, h)
-	if len(v.Properties) != len(promises.Properties) && p.Kind != history.KindTasks {
+	if properties, _ := rulesFor(&p, h); len(v.Properties) != len(properties) && p.Kind != history.KindTasks {
 		t.Fatalf("%d properties", len(v.Properties))
 	}
 	for _, property := range v.Properties {

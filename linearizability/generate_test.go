@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 )
 
 // noOp is the open operation of a client that has none.
@@ -355,8 +356,15 @@ func addOptionalFields(t *rapid.T, e history.Event) history.Event {
 	return e
 }
 
-// genPromises draws a set of promises, and a second set that is no stronger.
-func genPromises(t *rapid.T, of history.Promises) (strong, weak history.Promises) {
+// claims are what a lock is checked against, besides the five rules.
+type claims struct {
+	history.Promises
+	oracle.Guarantees
+}
+
+// genPromises returns p with promises and guarantees that it draws, and p with a second set that is no stronger.
+func genPromises(t *rapid.T, p history.Params) (history.Params, history.Params) {
+	var strong, weak claims
 	flag := func(name string) (bool, bool) {
 		n := rapid.IntRange(0, 2).Draw(t, name)
 		return n > 0, n > 1
@@ -369,7 +377,7 @@ func genPromises(t *rapid.T, of history.Promises) (strong, weak history.Promises
 		}
 		return tight, loose
 	}
-	strong, weak = of, of
+	strong.Promises, weak.Promises = p.Promises, p.Promises
 	strong.Holders = rapid.IntRange(0, 3).Draw(t, "holders")
 	weak.Holders = strong.Holders // more holders is not weaker: each permit must be granted
 	strong.ShortestLease = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "lease"))
@@ -403,5 +411,8 @@ func genPromises(t *rapid.T, of history.Promises) (strong, weak history.Promises
 	weak.RevivesWriters, strong.RevivesWriters = flag("revives writers") // this one weakens the others
 	limit, slack = bound("recovery", genTTL)
 	strong.Recovery, weak.Recovery = time.Duration(limit), time.Duration(slack)
-	return strong, weak
+	q := p
+	p.Promises, p.Oracle = strong.Promises, strong.Encode()
+	q.Promises, q.Oracle = weak.Promises, weak.Encode()
+	return p, q
 }

@@ -10,36 +10,26 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// conclude applies the rules of the default invariants, and sets the overall verdict of v. The
-// caller has already checked the lock's promises, and has put the results in v.Properties.
+// conclude applies the rules, and sets the results of v.Properties and the overall verdict.
 func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rules []timeline.Rule) {
-	doubt := "" // why a safety property of a probe is undecided, if one is
-	if t.IsProbe() {
-		doubt = adoptPromises(ctx, v, t)
-	}
-	if ctx.Err() == nil {
-		applyRules(ctx, v, t, rules)
-	}
+	applyRules(ctx, v, t, rules)
 	// Make each result agree with Checked, the number of cases in which the property could have
 	// failed. A violated property had at least one case. A property without any case is not OK.
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
 		case p.Verdict == verdict.Violation:
 			p.Checked = max(p.Checked, 1)
-		case p.Verdict == verdict.OK && p.Checked == 0:
+		case p.Unpromised:
+			p.Detail = unpromised
+		case p.Verdict == verdict.OK && p.Checked == 0, p.Detail == "":
 			p.Verdict = verdict.NotApplicable
 			if p.Lacks != "" {
 				break // keep the description of the limitation
@@ -50,123 +40,59 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 			}
 		}
 	}
-	v.Verdict, v.Vacuous = verdictops.Conclude(v.Properties)
+	v.Verdict, v.Vacuous = verdict.Conclude(v.Properties)
 	// Only the verdict of a probe lists symptoms. For other runs, the properties describe them.
 	if !t.IsProbe() {
 		v.Symptoms = nil
 		return
 	}
-	// If no safety property had a chance to fail, verdictops.Conclude has set v.Vacuous and given the
+	// If no safety property had a chance to fail, verdict.Conclude has set v.Vacuous and given the
 	// verdict Unknown. Let such a probe pass anyway, because it is one of many, and other probes test
 	// the safety properties.
 	if v.Vacuous != "" {
 		v.Verdict = verdict.OK
 	}
-	// A probe must not pass if it left a safety property undecided, skipped a step, or never saw a
-	// grant or any work. Only these reasons make a probe vacuous, so replace the reason that
-	// verdictops.Conclude gave.
+	// A probe must not pass if it skipped a step, or never saw a grant or any work. Only these reasons
+	// make a probe vacuous, so replace the reason that verdict.Conclude gave.
 	if v.Verdict != verdict.Violation {
-		v.Vacuous = cmp.Or(doubt, skipped(t, v.Symptoms), untested(t, v.Symptoms))
+		v.Vacuous = cmp.Or(skipped(t, v.Symptoms), untested(t, v.Symptoms))
 	}
 	if v.Vacuous != "" {
 		v.Verdict = verdict.Unknown
 	}
 }
 
-// unexercised is the Detail of a property that had no chance to fail in the history.
-const unexercised = "nothing happened that could have violated it"
+// These are the details of a property that was not checked.
+const (
+	unpromised  = "not promised"
+	unexercised = "nothing happened that could have violated it"
+	stopped     = "not checked: the checker was stopped"
+)
 
-// adoptPromises adapts the results for the lock's promises to a probe. Each broken promise becomes
-// a symptom. The result is "", or else names a safety property that could not be decided and says
-// why.
-func adoptPromises(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
-	for i := range v.Properties {
-		switch p := &v.Properties[i]; {
-		case p.Informational:
-		case p.Verdict == verdict.Violation, p.Verdict == verdict.Unknown && strings.HasSuffix(p.Detail, butStalled):
-			// The promise was broken. If a stall may explain that, the symptom is marked Undecided.
-			v.Symptoms = append(v.Symptoms, asSymptom(ctx, p, t))
-		case p.Verdict == verdict.Unknown && p.Class != verdict.Safety:
-			// A probe is often too short to decide a property of the classes Notice and Liveness.
-			// Such a property must not make the probe's verdict Unknown.
-			*p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.NotApplicable, Detail: unexercised}
-		case p.Verdict == verdict.Unknown:
-			// A safety property is undecided. Return the reason, so that the caller gives the probe the
-			// verdict Unknown. The property itself is then not needed for the overall verdict, so mark it
-			// as informational.
-			doubt = p.Name + ": " + p.Detail
-			p.Informational = true
-		}
-	}
-	return doubt
-}
-
-// asSymptom returns the symptom for the broken promise p. p.Events lists the events that show the
-// failure, and p.At is the time of the failure. The symptom is attributed to the client of the last
-// event up to that time. Later events, such as the release by the other holder, are only context.
-func asSymptom(ctx context.Context, p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
-	s := verdict.Symptom{
-		Kind:      verdict.SymptomKind(p.Name),
-		Property:  p.Name,
-		Undecided: p.Verdict == verdict.Unknown,
-		Timing:    needsTime(ctx, t, p),
-		Detail:    p.Detail,
-		Note:      "violates " + p.Name,
-		Lock:      p.Lock,
-		At:        time.Duration(p.At),
-		Events:    p.Events,
-	}
-	for n, i := range p.Events {
-		if e := &t.Index.Events[i]; n == 0 || e.At <= p.At {
-			s.Client = e.Client
-		}
-	}
-	return s
-}
-
-// needsTime reports whether an unrecorded stall could have broken the promise p. It assumes so for
-// every promise of the class Liveness, and for none of the class Safety.
-func needsTime(ctx context.Context, t *timeline.Timeline, p *verdict.Property) bool {
-	if p.Class != verdict.Notice {
-		return p.Class == verdict.Liveness
-	}
-	// Only some promises of the class Notice have a time limit. The others stay broken even if the
-	// host is supposed to have stalled throughout.
-	stalled := t.WithStalls(index.Span{To: t.End})
-	return promises.Check(stalled.Tolerantly(ctx), p.Name).Verdict != verdict.Violation
-}
-
-// applyRules applies the rules of the default invariants to t. It adds their symptoms to v, the
-// gravest first, and updates the properties of v to match.
+// applyRules applies the rules to t. It adds their symptoms to v, the gravest first, and sets the results
+// of the properties of v.
 func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rules []timeline.Rule) {
+	for i := range v.Properties {
+		v.Properties[i].Verdict = verdict.NotApplicable
+	}
 	for _, rule := range rules {
-		strict := t.Strictly(ctx)
 		property := find(v, rule.Property)
-		for _, s := range firstOfEachKind(apply(rule, strict)) {
+		if ctx.Err() != nil {
+			addResult(property, verdict.Property{Verdict: verdict.Unknown, Detail: stopped})
+			continue
+		}
+		strict := t.Strictly(ctx)
+		for _, s := range firstOfEachKind(rule.Apply(strict)) {
 			s = tolerate(ctx, t, rule, s)
-			if s.Violates() {
+			if s.Violates() && rule.Promise == "" {
 				s.Declare = missingDeclaration(ctx, t, rule, s)
 			}
 			v.Symptoms = append(v.Symptoms, s)
 		}
-		// Add the cases that the rule has checked to the property's evidence.
-		property.Evidence = verdictops.Sum(property.Evidence, strict.Tally.Evidence())
-		// In the cases below, this rule decides the result of its property. Set the result as if there
-		// were no symptom. If the rule reported one, the last loop of applyRules corrects the result.
-		switch {
-		case strict.Result.Detail != "":
-			property.Verdict = strict.Result.Verdict
-			property.Detail = strict.Result.Detail
-		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
-			property.Verdict = verdict.OK
-			property.Detail = withinPermits(t.Permits()) + " in " + humanize.Counted(len(t.Index.Grants), "grant")
-		case !t.IsProbe() && strings.HasPrefix(property.Detail, "cannot be checked"):
-			// The lock promises more than this rule tests, so OK would claim too much.
-		case property.Verdict == verdict.NotApplicable && strict.Tally[index.NotExempt] > 0:
-			// The property has no result yet, and this rule has tested it.
-			property.Verdict = verdict.OK
-			property.Detail = "the default invariants hold"
-		}
+		// Set the result as if there were no symptom. The last loop below corrects it.
+		result := strict.Result
+		result.Evidence = strict.Tally.Evidence()
+		addResult(property, result)
 	}
 
 	// Sort the symptoms, the gravest first. Several rules may report the same kind of symptom, so
@@ -175,17 +101,35 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At))
 	})
 	v.Symptoms = firstOfEachKind(v.Symptoms)
-	// Update the property of each symptom (see the function "show"). In a probe, a symptom always
+	// Update the property of each symptom (see showSymptom). In a probe, a symptom always
 	// overwrites the result of its property. So go backward, and write the gravest symptom last.
 	for i, s := range slices.Backward(v.Symptoms) {
 		if t.IsProbe() {
 			v.Symptoms[i].Events = t.Cite(s)
 		}
-		show(find(v, s.Property), s, t)
+		showSymptom(find(v, s.Property), s, t)
 	}
 	if t.Strict {
 		regradeAsViolations(v, t)
 	}
+}
+
+// addResult adds to p the result r of one of its rules. p gets the evidence of both, and the worse status.
+// A rule without a Detail says only that its cases have held.
+func addResult(p *verdict.Property, r verdict.Property) {
+	switch {
+	case r.Detail == "" && r.Checked > 0:
+		r.Verdict, r.Detail = verdict.OK, "held in every case"
+	case r.Detail == "":
+		r.Verdict = verdict.NotApplicable
+	}
+	r.Informational = p.Informational
+	r.Evidence = p.Evidence.Plus(r.Evidence)
+	// Of two rules with the same status, the first describes it, unless that rule has tested nothing.
+	if r.Detail != "" && verdict.Worst(r.Verdict, p.Verdict) == r.Verdict && (r.Verdict != p.Verdict || p.Checked == 0) {
+		p.SetResult(r)
+	}
+	p.Evidence = r.Evidence
 }
 
 // regradeAsViolations makes every warning and limitation of v a violation, as history.Params.Strict
@@ -201,30 +145,10 @@ func regradeAsViolations(v *verdict.Verdict, t *timeline.Timeline) {
 		}
 		decided = append(decided, s)
 		if p := find(v, s.Property); p.Verdict != verdict.Violation || p.Informational {
-			show(p, s, t)
+			showSymptom(p, s, t)
 		}
 	}
 	v.Symptoms = slices.Concat(decided, undecided)
-}
-
-// withinPermits returns a phrase which says that mutual exclusion held. The argument "permits" is
-// the number of holders that the lock allows at once.
-func withinPermits(permits int) string {
-	if permits == 1 {
-		return "no overlap"
-	}
-	return fmt.Sprintf("never more than %d holders", permits)
-}
-
-// apply applies a rule, and returns the symptoms that the rule reports, the earliest first. The
-// Pass p has the assumptions under which the rule is applied, such as which stalls count.
-func apply(rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
-	rule.Check(p)
-	for i := range p.Symptoms {
-		p.Symptoms[i].Property = rule.Property
-	}
-	slices.SortStableFunc(p.Symptoms, func(a, b verdict.Symptom) int { return cmp.Compare(a.At, b.At) })
-	return p.Symptoms
 }
 
 // alike reports whether two symptoms have the same kind, and are equally grave.
@@ -245,44 +169,6 @@ func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 	return first
 }
 
-// butStalled is appended to the Detail of a symptom or a property that a recorded stall may
-// explain.
-const butStalled = ", but the host or the server stalled"
-
-// checkPromise returns the result for the property with the given name, according to the lock's
-// promises.
-func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdict.Property {
-	strict := promises.Check(t.Strictly(ctx), name)
-	if len(t.Stalls) == 0 || strict.Verdict == verdict.OK || strict.Verdict == verdict.NotApplicable {
-		return strict
-	}
-	// The property did not pass, and the host stalled. Check it again, and this time extend the time
-	// limits by the stalls, because no client could run during them.
-	tolerant := promises.Check(t.WithStalls().Tolerantly(ctx), name)
-	if strict.Verdict == verdict.Violation && tolerant.Verdict != verdict.Violation {
-		// A stall explains the violation. The result is still not OK, because the history cannot
-		// show whether the lock would have kept its promise without the stall.
-		strict.Verdict = verdict.Unknown
-		strict.Detail += butStalled
-		strict.Evidence = tolerant.Evidence
-		return strict
-	}
-	return tolerant
-}
-
-// addPromise adds p, the result for one of the lock's promises, to v. If p was broken only with an
-// excuse, the failure becomes a symptom instead, so that it is graded like any other limitation.
-func addPromise(v *verdict.Verdict, p verdict.Property) {
-	if p.Verdict == verdict.Violation && p.Lacks != "" {
-		v.Symptoms = append(v.Symptoms, verdict.Symptom{
-			Kind: verdict.SymptomKind(p.Name), Grade: verdict.GradeLimitation, Lacks: p.Lacks, Property: p.Name,
-			Detail: p.Detail, Lock: p.Lock, At: time.Duration(p.At), Size: time.Duration(p.Size), Events: p.Events,
-		})
-		p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.OK, Evidence: p.Evidence}
-	}
-	v.Properties = append(v.Properties, p)
-}
-
 // tolerate returns the symptom s, adjusted for stalls of the host and the server. It returns s
 // unchanged if s is a limitation, or is already undecided.
 func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
@@ -301,7 +187,7 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 		}
 		s.Undecided = true
 		s.Timing = true
-		s.Detail += butStalled
+		s.Detail += ", but the host or the server stalled"
 		if s.Suspect {
 			s.Detail += ", though perhaps too briefly to explain that"
 		}
@@ -320,9 +206,9 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 	return s
 }
 
-// applyFor is like apply, but returns only the symptoms that are like s.
+// applyFor is like Rule.Apply, but returns only the symptoms that are like s.
 func applyFor(s verdict.Symptom, rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
-	return slices.DeleteFunc(slices.Clone(apply(rule, p)), func(o verdict.Symptom) bool { return !alike(o, s) })
+	return slices.DeleteFunc(slices.Clone(rule.Apply(p)), func(o verdict.Symptom) bool { return !alike(o, s) })
 }
 
 // mostCertain returns the symptom to report, given the symptoms of one kind that the recorded
@@ -389,7 +275,7 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 			Lease:           cmp.Or(c.Lease, t.Contract.Lease),
 			SharedByThreads: c.SharedByThreads || t.Contract.SharedByThreads,
 		}
-		if !t.HasReplicas() && !slices.ContainsFunc(apply(rule, p), func(o verdict.Symptom) bool { return alike(o, s) }) {
+		if !t.HasReplicas() && !slices.ContainsFunc(rule.Apply(p), func(o verdict.Symptom) bool { return alike(o, s) }) {
 			return c
 		}
 	}
@@ -410,22 +296,20 @@ func likelyLeases(t *timeline.Timeline) []history.LeaseKind {
 	return []history.LeaseKind{history.Renewed, history.Fixed}
 }
 
-// The function "show" updates the property p to reflect its symptom s. The verdict of a random run
+// showSymptom updates the property p to reflect its symptom s. The verdict of a random run
 // lists no symptoms, so there p.Detail must also tell the user about a warning, a limitation or a
 // missing declaration.
-func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
-	shown := verdictops.PropertyOf(s)
-	shown.Name = p.Name
-	shown.Class = p.Class
+func showSymptom(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
+	shown := s.Result()
 	shown.Evidence = p.Evidence
-	shown.Detail += index.CountNote("first", s.Count)
+	shown.Detail += index.CountNote(s.Count)
 	switch {
 	case t.IsProbe(), t.Promises.FencedOnly && p.Name == verdict.MutualExclusion && s.Grade == verdict.GradeLimitation:
 		// In a probe, the symptom always replaces the result.
 		//
 		// In other runs, an excused overlap replaces it if the lock promises FencedOnly. Such a lock
 		// admits that holds may overlap, so the verdict shows the overlap. The run still does not fail,
-		// because PropertyOf marks the result of a limitation as informational.
+		// because Symptom.Result marks the result of a limitation as informational.
 	case p.Verdict == verdict.Violation && !p.Informational:
 		// The property is already violated, and keeps that description.
 		return
@@ -450,7 +334,7 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	case s.Declare.SharedByThreads:
 		shown.Detail += "; if the threads of a client share the lock, declare shared_by_threads"
 	}
-	*p = shown
+	p.SetResult(shown)
 }
 
 // grounds says why the symptom s is a limitation of a lock with the contract c.

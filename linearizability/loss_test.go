@@ -12,7 +12,7 @@ func TestLossNoticeIgnoresLateGrantWithoutToken(t *testing.T) {
 	for script, want := range map[string]bool{holder: true, holder + "; expire c1 910; lost c1 910": false} {
 		p, h := historytest.Parse(script)
 		v := Check(t.Context(), p, h)
-		if got, _ := v.Property(verdict.LossNotice); (got.Verdict == verdict.Violation) != want {
+		if got, _ := v.Property(verdict.LossNotification); (got.Verdict == verdict.Violation) != want {
 			t.Errorf("%s: %s: %s", script, got.Verdict, got.Detail)
 		}
 	}

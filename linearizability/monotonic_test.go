@@ -27,8 +27,7 @@ func TestWeakerPromisesAddNoViolations(t *testing.T) {
 		if rapid.Bool().Draw(t, "stalls") {
 			p.Stalls = []history.Stall{{From: time.Second, To: 3 * time.Second}}
 		}
-		q := p
-		p.Promises, q.Promises = genPromises(t, p.Promises)
+		p, q := genPromises(t, p)
 		strong, weak := Check(context.Background(), p, h), Check(context.Background(), q, h)
 		if strong.Malformed != "" || weak.Malformed != "" {
 			t.Fatalf("%s%s\n%s", strong.Malformed, weak.Malformed, historytest.Encode(p, h))
@@ -53,7 +52,7 @@ func TestHostStallsAddNoViolations(t *testing.T) {
 		p, h := genHistory(t, rapid.IntRange(2, 40).Draw(t, "events"))
 		h = addOtherOps(t, h)
 		p.NoticeSlack, p.LivenessTTLs = time.Second, 1
-		p.Promises, _ = genPromises(t, p.Promises)
+		p, _ = genPromises(t, p)
 		q := p
 		from := rapid.Int64Range(0, 20).Draw(t, "from")
 		q.Stalls = []history.Stall{{From: time.Duration(from) * time.Second, To: time.Duration(from+rapid.Int64Range(0, 9).Draw(t, "for")) * time.Second}}
@@ -74,7 +73,7 @@ func TestUnrelatedEventsKeepViolations(t *testing.T) {
 		p, h := genRetakes(t, rapid.IntRange(2, 30).Draw(t, "events"))
 		h = addOtherOps(t, h)
 		p.NoticeSlack, p.LivenessTTLs = time.Second, 1
-		p.Promises, _ = genPromises(t, p.Promises)
+		p, _ = genPromises(t, p)
 		end, more := h[len(h)-1].At, h
 		for range 3 {
 			client := oneOf(t, "c0", "c1", "c2")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -182,9 +183,10 @@ func TestSemaphoreMatchesBruteForce(t *testing.T) {
 func TestSemaphoreSkipsSingleHolderProperties(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-by-one-nanosecond.jsonl")
 	p.Promises.Holders, p.Promises.Tokens = 2, true
+	p.Oracle = oracle.Guarantees{Exact: true, GrantsFree: true, HandOff: 1, FairAfter: 1}.Encode()
 	v := Check(context.Background(), p, h)
-	for _, name := range []string{verdict.ProtectedEffectFenced, verdict.DataKept, verdict.HolderAnswers, verdict.NoSpuriousRefusal, verdict.HandOff, verdict.Fairness} {
-		if property, _ := v.Property(name); property.Verdict != verdict.NotApplicable || !strings.Contains(property.Detail, "2 clients can hold the lock") {
+	for _, name := range []string{verdict.ProtectedEffectFenced, verdict.DataKept, oracle.HolderAnswers, oracle.NoSpuriousRefusal, oracle.HandOff, oracle.Fairness} {
+		if property, _ := v.Property(name); property.Verdict != verdict.NotApplicable || !property.Unpromised {
 			t.Errorf("%s: %v: %s", name, property.Verdict, property.Detail)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -59,12 +60,14 @@ func safetyPromises() []history.Promises {
 // genPlanting adds a random subset of the other promises to the given ones.
 func genPlanting(t *rapid.T, promises history.Promises) planting {
 	g := planting{params: history.Params{TTL: 100, LivenessTTLs: 3, NoticeSlack: 5, Promises: promises}}
+	var guarantees oracle.Guarantees
 	for _, promise := range strings.Fields(`EndIsFinal LossNotice KeepsTrying GrantsFree RenewalOff Exact CallLimit=50
 		RenewEvery=50 WaitGrants=2 FairAfter=20 HandOff=50`) {
 		if rapid.Bool().Draw(t, promise) {
-			historytest.SetField(promise, &g.params.Promises)
+			historytest.SetField(promise, &g.params.Promises, &guarantees)
 		}
 	}
+	g.params.Oracle = guarantees.Encode()
 	fill, drain := "", "" // all permits but one
 	if promises.Holders > 1 {
 		fill, drain = "acquire c2 0-1;", "; release c2 150-151"
@@ -100,8 +103,8 @@ func genPlanting(t *rapid.T, promises history.Promises) planting {
 	add("waiter never served", verdict.Progress, oneOf(t, "acquire c0 0-301 fail; give-up c0 301", "acquire c0 0-301 info", "acquire c0 0-; crash c0 301",
 		"acquire c0 0-; acquire c1 300-301", "acquire c0 0-; inspect c1 301-", "acquire c0 0-1 fail Try; acquire c0 150-151 fail Try; acquire c0 300-301 fail Try"),
 		"crash c0 302; crash c1 302")
-	if g.params.Promises.WaitGrants > 0 {
-		add("waiter always passed", verdict.Starvation, "acquire c0 0-; acquire c1 1-2; release c1 3-4; acquire c1 5-6; release c1 7-8; acquire c1 9-10", "release c1 11-12; crash c0 130")
+	if guarantees.WaitGrants > 0 {
+		add("waiter always passed", oracle.Starvation, "acquire c0 0-; acquire c1 1-2; release c1 3-4; acquire c1 5-6; release c1 7-8; acquire c1 9-10", "release c1 11-12; crash c0 130")
 	}
 	return g
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -570,7 +569,7 @@ func TestProbeSymptoms(t *testing.T) {
 		for _, s := range v.Symptoms {
 			switch {
 			case s.Undecided:
-				got, want = append(got, string(s.Kind)+"?"), verdictops.Worst(want, verdict.Unknown)
+				got, want = append(got, string(s.Kind)+"?"), verdict.Worst(want, verdict.Unknown)
 			case s.Grade == verdict.GradeLimitation:
 				got = append(got, "("+string(s.Kind)+")")
 			case s.Grade == verdict.GradeWarning:
@@ -639,16 +638,16 @@ func TestProbeVerdictFollowsFromItsFile(t *testing.T) {
 func TestProbeExemptionsAreCounted(t *testing.T) {
 	for text, want := range map[string][2]string{
 		"fixed; acquire c0 0-1; acquire c1 2-900":                                     {verdict.MutualExclusion, "checked 1; exempted 1 may-have-expired"},
-		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000":                          {verdict.LeaseKept, "checked 1"},
-		"renewed; acquire c0 0-1; cut! c0 5-339; lost c0 2000":                        {verdict.LeaseKept, "checked 0; exempted 1 disturbed"},
+		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000":                          {verdict.LeaseRetention, "checked 1"},
+		"renewed; acquire c0 0-1; cut! c0 5-339; lost c0 2000":                        {verdict.LeaseRetention, "checked 0; exempted 1 disturbed"},
 		"fixed; End=4021; acquire c0 0-; stall c-1 5-6":                               {verdict.Progress, "checked 1"},
 		"fixed; End=4020; acquire c0 0-; stall c-1 5-6":                               {verdict.Progress, "checked 1"},
 		"renewed; End=9000; acquire c1 0-1; acquire c0 2-":                            {verdict.Progress, "checked 1; exempted 1 may-be-held"},
-		"fixed; cut! c1 0-1; acquire c0 2-100 info":                                   {verdict.CallReturns, "checked 0; exempted 1 disturbed"},
-		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":                    {verdict.CallReturns, "checked 4"},
-		"fixed; acquire c0 0-1; release c0 2-10; acquire c1 11-12 Try":                {verdict.NoSpuriousRefusal, "checked 1"},
-		"fixed signal; acquire c0 0-1; acquire c1 6-950; lost c0 1000":                {verdict.LossNotice, "checked 2"}, // told-late and never-told
-		"renewed signal; End=999; acquire c0 0-1; cut! c0 5-; acquire c1 6-950":       {verdict.LossNotice, "checked 1; exempted 1 disturbed"},
+		"fixed; cut! c1 0-1; acquire c0 2-100 info":                                   {verdict.Termination, "checked 0; exempted 1 disturbed"},
+		"renewed; acquire c0 0-1; release c0 2-10; request! c0 20":                    {verdict.Termination, "checked 4"},
+		"fixed; acquire c0 0-1; release c0 2-10; acquire c1 11-12 Try":                {verdict.Progress, "checked 2"},
+		"fixed signal; acquire c0 0-1; acquire c1 6-950; lost c0 1000":                {verdict.LossNotification, "checked 2"}, // told-late and never-told
+		"renewed signal; End=999; acquire c0 0-1; cut! c0 5-; acquire c1 6-950":       {verdict.LossNotification, "checked 1; exempted 1 disturbed"},
 		"fixed; acquire c0 0-1; cut! c0 3-4; release c0 2-10 info; acquire c1 5-1000": {verdict.Progress, "checked 2"},
 	} {
 		p, h := probeHistory(text)

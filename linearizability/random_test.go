@@ -85,7 +85,7 @@ func TestRandomRunHonorsTheContract(t *testing.T) {
 		{"renewed strict; cut! c0 10-600; acquire c0 2000-2001; acquire c1 2000-2002", overlaps},
 		// The excuse does not cover a loss signal that is late, if the profile has such a signal.
 		{"renewed signal; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2000", excused},
-		{"renewed signal; End=2001; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000", excused + " loss-notice"},
+		{"renewed signal; End=2001; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000", excused + " loss-notification"},
 		{"renewed; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2001", excused},
 		{"renewed signal; acquire c0 0-1; pause! c0 10-3000; acquire c1 2-1000; lost c0 3500", excused},
 		// A permanent lease stays behind only if a fault has hit its holder.
@@ -93,7 +93,7 @@ func TestRandomRunHonorsTheContract(t *testing.T) {
 		{"permanent strict; LivenessTTLs=4 End=9000; acquire c0 0-1; crash c0 5; acquire c1 2-", "progress"},
 		{"permanent undeclared; LivenessTTLs=4 End=9000; acquire c0 0-1; crash c0 5; acquire c1 2-", "progress"},
 		{"permanent; LivenessTTLs=4 End=9000; crash c2 2; acquire c0 3-4; release c0 5-6; acquire c1 7-", "progress"},
-		{"permanent; acquire c0 0-1; crash c0 5; acquire c1 2-1000", "lease-kept"},
+		{"permanent; acquire c0 0-1; crash c0 5; acquire c1 2-1000", "lease-retention"},
 		// Tokens that are reported must rise, even if they are not promised.
 		{"fixed; acquire c0 0-1 Token=3; acquire c1 2-900 Token=2", excused + " token-order"},
 	} {
@@ -120,7 +120,7 @@ func TestRandomRunReadsItsHeader(t *testing.T) {
 		{"an answer shows a deadline", "fixed; acquire c0 0-1; ask c0 2 TTL=900; acquire c1 2-2000",
 			func(p *history.Params) { p.Profile = nil }, overlaps},
 		{"a loss shows a signal", "renewed; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2001",
-			func(p *history.Params) { p.Profile = nil }, excused + " loss-notice"},
+			func(p *history.Params) { p.Profile = nil }, excused + " loss-notification"},
 		{"a failed renewal shows no signal", "fixed; acquire c0 0-1; acquire c1 2-1000; renew c0 3000-3001 fail; lost c0 3001",
 			func(p *history.Params) { p.Profile = nil }, excused},
 		{"paused", "renewed; acquire c0 0-1; acquire c1 2-1000",
@@ -137,19 +137,19 @@ func TestRandomRunReadsItsHeader(t *testing.T) {
 // Rules 3 to 5 give a random run the verdict that they give a probe.
 func TestRandomRunAppliesEveryRule(t *testing.T) {
 	for text, want := range map[string]string{
-		"renewed deadline; acquire c0 0-1; expire c0 1000":                        verdict.LeaseKept,
+		"renewed deadline; acquire c0 0-1; expire c0 1000":                        verdict.LeaseRetention,
 		"fixed deadline; acquire c0 0-1; expire c0 1000":                          "",
 		"renewed deadline; acquire c0 0-1; cut! c0 10-900; expire c0 1000":        "",
-		"renewed deadline; acquire c0 0-1; cut! c1 10-900; expire c0 1000":        verdict.LeaseKept,
+		"renewed deadline; acquire c0 0-1; cut! c1 10-900; expire c0 1000":        verdict.LeaseRetention,
 		"renewed deadline; acquire c0 0-1; cut! c0 10-20; expire c0 1000":         "", // a warning
-		"renewed deadline strict; acquire c0 0-1; cut! c0 10-20; expire c0 1000":  verdict.LeaseKept,
-		"fixed deadline; acquire c0 0-1500; expire c0 1500":                       verdict.LeaseKept,
-		"fixed; acquire c0 0-1; crash c0 5; acquire c1 2-400":                     verdict.LeaseKept,
+		"renewed deadline strict; acquire c0 0-1; cut! c0 10-20; expire c0 1000":  verdict.LeaseRetention,
+		"fixed deadline; acquire c0 0-1500; expire c0 1500":                       verdict.LeaseRetention,
+		"fixed; acquire c0 0-1; crash c0 5; acquire c1 2-400":                     verdict.LeaseRetention,
 		"fixed; acquire c0 0-4500; cut! c1 4400-4401":                             verdict.Progress,
-		"fixed; acquire c0 0-1; release c0 2-3; acquire c1 400-401 fail Try Held": verdict.NoSpuriousRefusal,
-		"fixed; End=11000; acquire c0 0-1; release c0 2-":                         verdict.CallReturns,
-		"fixed; acquire c0 0-1; release c0 2-3 info":                              verdict.CallReturns,
-		"renewed; acquire c0 0-1; acquire c1 2-3 fail Held":                       verdict.CallReturns,
+		"fixed; acquire c0 0-1; release c0 2-3; acquire c1 400-401 fail Try Held": verdict.Progress,
+		"fixed; End=11000; acquire c0 0-1; release c0 2-":                         verdict.Termination,
+		"fixed; acquire c0 0-1; release c0 2-3 info":                              verdict.Termination,
+		"renewed; acquire c0 0-1; acquire c1 2-3 fail Held":                       verdict.Termination,
 	} {
 		p, h := probeHistory(text)
 		if probe := Check(t.Context(), p, h); (probe.Verdict == verdict.Violation) != (want != "") {
@@ -182,11 +182,11 @@ func TestRandomRunExcuses(t *testing.T) {
 		want          string
 	}{
 		{"outage", expires, outage(0), ""},
-		{"another's outage", expires, outage(1), verdict.LeaseKept},
+		{"another's outage", expires, outage(1), verdict.LeaseRetention},
 		{"slow link", expires, func(p *history.Params) { p.RoundTrips = []time.Duration{81 * ms} }, ""},
-		{"fast link", expires, func(p *history.Params) { p.RoundTrips = []time.Duration{80 * ms} }, verdict.LeaseKept},
+		{"fast link", expires, func(p *history.Params) { p.RoundTrips = []time.Duration{80 * ms} }, verdict.LeaseRetention},
 		{"stall", expires + "; stall c-1 300-900", nil, ""},
-		{"short stall", expires + "; stall c-1 300-310", nil, verdict.LeaseKept},
+		{"short stall", expires + "; stall c-1 300-310", nil, verdict.LeaseRetention},
 		{"renewal turned off", expires, func(p *history.Params) { p.Promises.RenewalOff = true }, ""},
 		{"faults not recorded", expires, func(p *history.Params) { p.Profile = nil }, ""},
 		{"faults of its own", expires, func(p *history.Params) { p.UnrecordedFaults = true }, ""},
@@ -194,11 +194,11 @@ func TestRandomRunExcuses(t *testing.T) {
 		{"restart", "fixed; acquire c0 0-1; crash c0 5; start! c0 300; acquire c1 2-400", nil, ""},
 		{"short wait limit", "renewed; acquire c0 0-1; acquire c1 2-3 fail Held HasLimit", nil, ""},
 		{"lost race", "fixed; acquire c0 0-3; acquire c1 1-4 fail Try", nil, ""},
-		{"rejected in a race", "fixed; acquire c0 0-3; acquire c1 1-4 fail Try Detail=deadlock", nil, verdict.CallReturns},
+		{"rejected in a race", "fixed; acquire c0 0-3; acquire c1 1-4 fail Try Detail=deadlock", nil, verdict.Termination},
 		{"own thread", "fixed; " + refused + "; acquire c1 399-402", nil, ""},
 		{"permit", "fixed; Holders=2; " + refused, nil, ""},
 		{"ends with its connection", crashes + "acquire c2 30-620", nil, ""},
-		{"outlasts its connection", crashes + "acquire c2 30-621", nil, "lease-kept?"},
+		{"outlasts its connection", crashes + "acquire c2 30-621", nil, "lease-retention?"},
 		{"waiter cut off", crashes + "acquire c2 30-621; cut! c2 200-600", nil, ""},
 	} {
 		p, h := randomHistory(c.history)
@@ -239,30 +239,30 @@ func TestRandomRunOnARealServer(t *testing.T) {
 		change        func(*history.Params)
 		want          string
 	}{
-		{"one expiry", expires, nil, "lease-kept?"},
-		{"two expiries", twice, nil, "lease-kept?"},
-		{"three expiries", twice + "; acquire c2 6000-6001; expire c2 7000", nil, verdict.LeaseKept},
-		{"never renews", "renewed deadline; acquire c0 0-1; expire c0 1000", nil, verdict.LeaseKept},
-		{"renews another lease", "renewed deadline; acquire c0 0-1; expire c0 1000; acquire c1 2000-2001; release c1 4000-4001", nil, "lease-kept?"},
-		{"expired grant", "fixed deadline; acquire c0 0-1500; expire c0 1500", nil, "lease-kept?"},
+		{"one expiry", expires, nil, "lease-retention?"},
+		{"two expiries", twice, nil, "lease-retention?"},
+		{"three expiries", twice + "; acquire c2 6000-6001; expire c2 7000", nil, verdict.LeaseRetention},
+		{"never renews", "renewed deadline; acquire c0 0-1; expire c0 1000", nil, verdict.LeaseRetention},
+		{"renews another lease", "renewed deadline; acquire c0 0-1; expire c0 1000; acquire c1 2000-2001; release c1 4000-4001", nil, "lease-retention?"},
+		{"expired grant", "fixed deadline; acquire c0 0-1500; expire c0 1500", nil, "lease-retention?"},
 		{"one overlap", "renewed; acquire c0 0-1; acquire c1 2-2000", nil, overlaps},
 
-		{"hang, short stall", hangs + "; stall c-1 15000-15090", nil, verdict.CallReturns},
-		{"hang, long stall", hangs + "; stall c-1 1000-29000", nil, "call-returns?"},
-		{"hang after a fault", hangs + "; cut! c0 1-200", outage(0, 1, 400), verdict.CallReturns},
+		{"hang, short stall", hangs + "; stall c-1 15000-15090", nil, verdict.Termination},
+		{"hang, long stall", hangs + "; stall c-1 1000-29000", nil, "termination?"},
+		{"hang after a fault", hangs + "; cut! c0 1-200", outage(0, 1, 400), verdict.Termination},
 		{"hang in an outage", hangs, outage(0, 1, 29000), ""},
 		{"hang on a slow link", hangs, func(p *history.Params) { p.RoundTrips = []time.Duration{81 * ms} }, ""},
 		{"stuck, short stall", waits + "; stall c-1 3000-3090", nil, verdict.Progress},
 		{"stuck, slow server", waits, bounded(outage(history.AllClients, 1000, 6000)), "progress?"},
 		{"stuck, one slow reply", waits, bounded(outage(history.AllClients, 1000, 1100)), verdict.Progress},
 
-		{"error, old stall", rejected + "; stall c-1 100-190", nil, verdict.CallReturns},
+		{"error, old stall", rejected + "; stall c-1 100-190", nil, verdict.Termination},
 		{"error, recent stall", rejected + "; stall c-1 8900-8990", nil, ""},
-		{"one error", fails, nil, "call-returns?"},
+		{"one error", fails, nil, "termination?"},
 		{"errors between grants", fails + "; acquire c1 4000-4001; release c1 4002-4003; acquire c1 4100-4101 info" +
-			"; acquire c2 8000-8001; release c2 8002-8003; acquire c2 8100-8101 info", nil, verdict.CallReturns},
+			"; acquire c2 8000-8001; release c2 8002-8003; acquire c2 8100-8101 info", nil, verdict.Termination},
 
-		{"short lease, old fault", short + "; cut! c3 10-20", nil, verdict.LeaseKept},
+		{"short lease, old fault", short + "; cut! c3 10-20", nil, verdict.LeaseRetention},
 		{"short lease, recent fault", short + "; cut! c0 8900-8990", nil, ""},
 		{"short lease, old clock jump", short + "; jump! c1 10-11", nil, ""},
 		{"short lease, wrong clock", short + "; skew! c1 10-9500", nil, ""},

@@ -1,37 +1,42 @@
 package linearizability
 
 import (
-	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability/internal/promises"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-func TestReferencePage(t *testing.T) {
-	var page strings.Builder
-	var class verdict.Class
-	var oneHolder []string
-	unpromised := Check(t.Context(), history.Params{TTL: time.Second}, nil)
-	semaphore := Check(t.Context(), history.Params{Promises: history.Promises{Holders: 2}}, nil)
-	for i, p := range promises.Properties {
-		if p.Class != class {
-			class = p.Class
-			fmt.Fprintf(&page, "\n## Class `%s`\n\n| property | meaning | enabled by |\n| --- | --- | --- |\n", class)
+// Each property is explained on the page for its readers, and the pages for users name none of the oracle's.
+func TestPropertiesAreDocumented(t *testing.T) {
+	pages := map[verdict.Basis]string{verdict.Rule: "reference/evidence.md", verdict.Promise: "reference/promises.md", verdict.Oracle: "internals/oracle.md"}
+	for basis, page := range pages {
+		text, err := os.ReadFile("../docs/" + page)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if always := unpromised.Properties[i].Promised(); always != (p.Promise == "") {
-			t.Errorf("%s: applies without promises is %t, but its promise is %q", p.Name, always, p.Promise)
-		} else if always {
-			p.Promise = "always"
+		for _, p := range allProperties(t) {
+			named := strings.Contains(string(text), "`"+p.Name+"`")
+			if p.Basis == basis && !named || p.Basis == verdict.Oracle && basis != verdict.Oracle && named {
+				t.Errorf("%s names the %s %s: %t", page, p.Basis, p.Name, named)
+			}
 		}
-		if strings.Contains(semaphore.Properties[i].Detail, "2 clients can hold") {
-			oneHolder = append(oneHolder, "- `"+p.Name+"`\n")
-		}
-		fmt.Fprintf(&page, "| `%s` | %s | %s |\n", p.Name, p.Summary, p.Promise)
 	}
-	page.WriteString("\n## Semaphores\n\nThese assume a single holder, and are `n/a` for a semaphore:\n\n" + strings.Join(oneHolder, ""))
-	checkPage(t, "../docs/reference/properties.md", "properties", page.String())
+}
+
+func TestLockWithoutPromisesHasFiveRules(t *testing.T) {
+	p, h := historytest.Parse("TTL=10; acquire c0 1-2; acquire c1 3-4 fail Try")
+	var names []string
+	for _, property := range Check(t.Context(), p, h).Properties {
+		if property.Basis == verdict.Oracle || !property.Unpromised {
+			names = append(names, property.Name)
+		}
+	}
+	want := []string{verdict.MutualExclusion, verdict.LossNotification, verdict.LeaseRetention, verdict.Progress, verdict.Termination}
+	if !slices.Equal(names, want) {
+		t.Errorf("got %v, want %v", names, want)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -35,8 +36,7 @@ func TestProgressAllowsForDeclaredRoundTrips(t *testing.T) {
 		p.HealAt, p.RoundTrips = 2000*ms, slices.Repeat([]time.Duration{c.roundTrip}, 2)
 		p.Disturbed = []history.Interval{{Client: history.AllClients, To: p.HealAt}}
 		if c.declares {
-			p.Promises.HandOff, p.Promises.DeadWaiters = 300*ms, 2000*ms
-			p.Promises.WaitRoundTrips, p.Promises.HandOffRoundTrips = 11, 12
+			p.Oracle = oracle.Guarantees{HandOff: 300 * ms, DeadWaiters: 2000 * ms, WaitRoundTrips: 11, HandOffRoundTrips: 12}.Encode()
 		}
 		v := Check(t.Context(), p, h)
 		if got, _ := v.Property(verdict.Progress); got.Verdict != c.want || v.Malformed != "" {

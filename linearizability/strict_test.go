@@ -10,7 +10,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -63,7 +62,7 @@ func TestStrictOnlyAddsViolations(t *testing.T) {
 		plain := Check(context.Background(), p, h)
 		p.Strict = true
 		strict := Check(context.Background(), p, h)
-		if plain.Malformed != "" || verdictops.Worst(plain.Verdict, strict.Verdict) != strict.Verdict {
+		if plain.Malformed != "" || verdict.Worst(plain.Verdict, strict.Verdict) != strict.Verdict {
 			t.Fatalf("the verdict %s becomes %s %s", plain.Verdict, strict.Verdict, plain.Malformed)
 		}
 		for _, s := range plain.Symptoms {

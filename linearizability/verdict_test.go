@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/historytest"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -14,7 +13,7 @@ func TestWorst(t *testing.T) {
 	order := []verdict.Status{verdict.NotApplicable, verdict.OK, verdict.Unknown, verdict.Violation}
 	for i, a := range order {
 		for j, b := range order {
-			if got := verdictops.Worst(a, b); got != order[max(i, j)] {
+			if got := verdict.Worst(a, b); got != order[max(i, j)] {
 				t.Errorf("Worst(%v, %v) = %v", a, b, got)
 			}
 		}
@@ -43,9 +42,9 @@ func TestStatusText(t *testing.T) {
 func TestPropertyPromised(t *testing.T) {
 	p, h := historytest.Parse("Tokens StoreContractBroken; acquire c0 1-2; acquire c1 3-4 fail")
 	v := Check(t.Context(), p, h)
-	for name, want := range map[string]bool{verdict.MutualExclusion: true, verdict.TokenOrder: true, verdict.Fairness: false} {
-		if got, found := v.Property(name); !found || got.Promised() != want {
-			t.Errorf("%s: promised: %v, want %v", name, got.Promised(), want)
+	for name, want := range map[string]bool{verdict.MutualExclusion: true, verdict.TokenOrder: true, verdict.EndIsFinal: false} {
+		if got, found := v.Property(name); !found || got.Unpromised == want {
+			t.Errorf("%s: promised: %v, want %v", name, !got.Unpromised, want)
 		}
 	}
 	if _, found := v.Property("speed"); found || !v.StoreContractBroken {

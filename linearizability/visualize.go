@@ -25,7 +25,7 @@ import (
 //
 // If there is no conflict, the page shows the first holds.
 //
-// If the clients are replicas of an application, the argument "lock" is ignored, because an
+// If the clients are replicas of an application, the lock parameter is ignored, because an
 // application is treated as having a single lock.
 //
 // Visualize returns an error if h is malformed, if h has no hold of that lock, or if writing fails.

@@ -12,8 +12,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/linearizability/limits"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -46,6 +45,7 @@ func (d *Driver) params(end time.Duration) history.Params {
 		NoticeSlack:  time.Millisecond, // allowForHost raises it for a live run
 		Contract:     d.subject.ContractFor(promises),
 		Promises:     promises,
+		Oracle:       s.Guarantees(d.subject).Encode(),
 		Clients:      s.Clients,
 	}
 }
@@ -58,7 +58,13 @@ func (d *Driver) LivenessPhase() time.Duration {
 	if d.simulated() {
 		r.allowForVariant()
 	}
-	return d.scenario.Length() - d.scenario.HealAt() + limits.SlowNetwork(&r.Params)
+	return d.scenario.Length() - d.scenario.HealAt() + r.Guarantees().SlowNetwork(&r.Params)
+}
+
+// Guarantees returns the test oracle in r.Params. It is zero unless r is a run of the reference lock.
+func (r *Result) Guarantees() oracle.Guarantees {
+	g, _ := oracle.Decode(r.Params.Oracle) // the checker reports an error as a malformed history
+	return g
 }
 
 // allowForFaults adds to r.Params what the faults of the run did. It says when the last fault
@@ -105,12 +111,14 @@ func (r *Result) allowForVariant() {
 	p := &r.Params
 	s := r.Scenario
 	v := r.Scenario.World
-	if p.Promises.HandOff > 0 {
-		// Promises.HandOff limits how long a waiter may take to get a free lock. A waiter may learn
+	promised := r.Guarantees()
+	if promised.HandOff > 0 {
+		// HandOff limits how long a waiter may take to get a free lock. A waiter may learn
 		// of a release through a watch, which is a request that waits for a change. WatchLag can
 		// delay that twice. First, the watch may return a record that is out of date by WatchLag.
 		// Second, the reply to a watch may arrive late by WatchLag.
-		p.Promises.HandOff += 2 * v.WatchLag.D()
+		promised.HandOff += 2 * v.WatchLag.D()
+		p.Oracle = promised.Encode()
 	}
 	if v.PreemptEvery > 0 {
 		// In this variant, the simulator sometimes suspends a goroutine for up to sim.MaxPreempt.
@@ -122,7 +130,6 @@ func (r *Result) allowForVariant() {
 	// The rest of the function tells the checker how long round trips to the store take, and when
 	// the store was out of reach. The checker needs that for promises about round trips, such as how
 	// many of them a try may take. Skip it for a lock that makes no such promise, and for a probe.
-	promised := &p.Promises
 	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
 	if s.Kind.IsProbe() || promised.MaxRoundTrip == 0 && !countsTrips {
 		return
@@ -236,10 +243,10 @@ func untilConnected(p *history.Params, h history.Events) []history.Interval {
 	return all
 }
 
-// dropUncheckable removes from r.Params the promises that even a correct lock could break in this
+// dropUncheckable removes from r.Params the guarantees that even a correct lock could break in this
 // run, and gives the reason for each in r.Unchecked.
 func (r *Result) dropUncheckable() {
-	p := &r.Params.Promises
+	p := r.Guarantees()
 	s := r.Scenario
 	r.Unchecked = map[string]string{}
 	late := s.World != nil && (s.World.WatchLag > 0 || s.World.PreemptEvery > 0)
@@ -249,7 +256,7 @@ func (r *Result) dropUncheckable() {
 	// StrictOrder promises to keep c0's place even then, so it is still checked.
 	if p.FairAfter > 0 && late && !p.StrictOrder {
 		p.FairAfter = 0
-		r.Unchecked[verdict.Fairness] = "in this world a waiter may learn late of a free lock"
+		r.Unchecked[oracle.Fairness] = "in this world a waiter may learn late of a free lock"
 	}
 	// Recovery promises that overlaps end soon after the store's data was damaged. Uncovered returns
 	// the faults under which even a correct lock may have overlaps. Some of those faults, such as a
@@ -257,12 +264,13 @@ func (r *Result) dropUncheckable() {
 	// time.
 	if p.Recovery > 0 && slices.ContainsFunc(s.Plan.Uncovered(s.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0
-		r.Unchecked[verdict.Recovery] = "stale reads or faulty clocks may cause an overlap at any time"
+		r.Unchecked[oracle.Recovery] = "stale reads or faulty clocks may cause an overlap at any time"
 	}
+	r.Params.Oracle = p.Encode()
 }
 
-// outsideRecovery reports whether the promise history.Promises.Recovery says nothing about the
-// fault f. That promise limits how long holders may overlap after the store has lost a write, or
+// outsideRecovery reports whether oracle.Guarantees.Recovery says nothing about the
+// fault f. That guarantee limits how long holders may overlap after the store has lost a write, or
 // after someone other than a client has changed the lock's record.
 func outsideRecovery(f fault.Fault) bool {
 	covered := []fault.Effect{fault.LostWrite, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord}

@@ -103,7 +103,7 @@ type Counters struct {
 }
 
 // Violated returns the violated property that a report should explain, or nil if there is none.
-// That is verdict.Recovery if it is violated, and otherwise the first violated property. Violated
+// That is the first violated property, unless one with DespiteStore is violated. Violated
 // ignores informational properties, which do not affect the verdict, and violations that point to
 // no events in r.History.
 func (r *Result) Violated() *verdict.Property {
@@ -114,11 +114,8 @@ func (r *Result) Violated() *verdict.Property {
 		// prints those events, so there must be some, and every index must be valid.
 		located := len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History)
 		if p.Verdict == verdict.Violation && !p.Informational && located {
-			// Prefer verdict.Recovery, because its violation is certainly the lock's fault. For
-			// example, the store loses c0's write, and grants the lock to c1 too. That violates mutual
-			// exclusion, but no lock could have prevented it. Recovery is violated only if the overlap
-			// then lasts longer than the lock has promised.
-			if first == nil || p.Name == verdict.Recovery {
+			// After a store has broken its contract, even a correct lock may violate other properties.
+			if first == nil || p.DespiteStore {
 				first = p
 			}
 		}

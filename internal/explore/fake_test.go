@@ -24,7 +24,6 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -170,7 +169,7 @@ func TestStrictAndItsBaselineHideNothing(t *testing.T) {
 		want, _ := plain.Verdict()
 		for _, accepted := range [][]string{nil, known} {
 			strict := q.explore(t.Context(), t, scenario.BackendSim, explore.Config{Strict: true, Accepted: accepted})
-			if got, _ := strict.Verdict(); verdictops.Worst(got, want) != got {
+			if got, _ := strict.Verdict(); verdict.Worst(got, want) != got {
 				t.Fatalf("with the baseline %q, the verdict %s becomes %s", accepted, want, got)
 			}
 			for _, f := range plain.Findings {

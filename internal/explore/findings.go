@@ -15,7 +15,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -189,7 +188,7 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 	for _, m := range g.members {
 		kinds = append(kinds, m.symptom.Kind)
 		// An accompanying symptom may say more about the cause than the symptom in the title does.
-		if words := symptomtext.Describe(m.symptom.Kind); words.NamesCause {
+		if words := m.symptom.Kind.Describe(); words.NamesCause {
 			f.Advice = cmp.Or(f.Advice, words.Advice)
 		}
 		if !m.entry.optional {
@@ -212,10 +211,10 @@ func describeSymptom(r *executor.Result, s verdict.Symptom) finding.Finding {
 	namer := namerOf(r)
 	switch m := namer.Name(sighted, s); {
 	case m.Undeclared():
-		f.Title = symptomtext.Describe(s.Kind).Title + ", which only a declaration would allow"
+		f.Title = s.Kind.Describe().Title + ", which only a declaration would allow"
 		f.Advice = declarationAdvice(m.Declare)
 	case r.Scenario.Probe.Script == "": // a history that was recorded elsewhere names no script and no fault
-		f.Title = symptomtext.Describe(s.Kind).Title
+		f.Title = s.Kind.Describe().Title
 	default:
 		f.Title, f.Advice = namer.Describe(sighted, s)
 	}

@@ -24,7 +24,7 @@ func testEngine() *engine {
 func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor.Result {
 	r := &executor.Result{Scenario: e.scenarioOf(p), Outcome: &executor.Outcome{Status: executor.ProbeOK}}
 	r.Verdict.Symptoms = symptoms
-	r.Verdict.Properties = []verdict.Property{{Name: verdict.CallReturns, Class: verdict.Liveness}}
+	r.Verdict.Properties = []verdict.Property{{Name: verdict.Termination, Class: verdict.Liveness}}
 	for _, f := range []fault.Fault{p.Fault, p.Second.Fault} {
 		if f.Effect != "" {
 			r.History = append(r.History, history.Event{Op: history.OpFault, Phase: history.Invoke, Fault: &f})

@@ -390,7 +390,7 @@ func TestPlannedRequestsAreReached(t *testing.T) {
 func TestDowngradeMustNotLetGo(t *testing.T) {
 	for name, want := range map[string]bool{"rwlock": false, "downgrade-lets-go": true} {
 		subject := builtIn(t, name)
-		subject.Promises = nil
+		subject.Promises, subject.Guarantees = nil, nil
 		found := ids(run(t, subject, watchable, only(slow.Size("downgrade/3/delay-request", "downgrade/"))), false)
 		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(verdict.TwoHolders)) })
 		if gap != want {

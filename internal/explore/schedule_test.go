@@ -260,7 +260,7 @@ func TestFailFastWaitsForTheProbeThatTheBaselineNames(t *testing.T) {
 	if err := errors.Join(finish(short, stall), finish(long, two), finish(short, two)); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(finish(short, two), finish(long, verdict.Symptom{Kind: verdict.CallFails, Property: verdict.CallReturns})); !errors.Is(err, errFailFast) {
+	if err := errors.Join(finish(short, two), finish(long, verdict.Symptom{Kind: verdict.CallFails, Property: verdict.Termination})); !errors.Is(err, errFailFast) {
 		t.Errorf("a new violation gives %v", err)
 	}
 }

@@ -102,7 +102,7 @@ func TestShrinkingGoesBeforeNewProbes(t *testing.T) {
 
 // A refused try goes on in the background and takes the lock. The measurement then ends in an error.
 func TestLockThatStaysTakenExplainsAFailedMeasurement(t *testing.T) {
-	stuck := verdict.Symptom{Kind: verdict.Stuck, Property: verdict.CallReturns, Timing: true}
+	stuck := verdict.Symptom{Kind: verdict.Stuck, Property: verdict.Termination, Timing: true}
 	for name, want := range map[string]int{"B.acquire+A.try": 1, "A.acquire+A.crash": 0} {
 		e, v := watchedEngine()
 		e.addPreview(report{result: e.resultOf(script.Probe{Script: name}, stuck)}, 0)
@@ -116,7 +116,7 @@ func TestLockThatStaysTakenExplainsAFailedMeasurement(t *testing.T) {
 
 // The measurement waits for minutes before it gives up on a takeover.
 func TestMissingTakeoverIsShownButDoesNotCount(t *testing.T) {
-	stuck := verdict.Symptom{Kind: verdict.Stuck, Property: verdict.CallReturns, Timing: true}
+	stuck := verdict.Symptom{Kind: verdict.Stuck, Property: verdict.Termination, Timing: true}
 	for effect, want := range map[fault.Effect]int{fault.Crash: 1, fault.Partition: 0} {
 		e, v := watchedEngine()
 		r := e.resultOf(script.Probe{Script: "in-turn", Point: script.Point{Step: "leader"}, Fault: fault.Fault{Effect: effect}}, stuck)

@@ -13,12 +13,13 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 )
 
 // Parse builds a history from items separated by semicolons. Times are in nanoseconds, and
 // events are sorted by time, then by their order in the script. It panics on a syntax error.
 //
-//	TTL=100 Tokens NoRetake=0     fields of Params or Promises
+//	TTL=100 Tokens NoRetake=0     fields of Params, Promises or oracle.Guarantees
 //	acquire c0 1-2                a call of client 0 that returns ok; "1-" never returns
 //	acquire c1 3-4 fail Holder=0  another phase, and fields of Event
 //	expire c0 9                   a single event
@@ -31,6 +32,7 @@ import (
 // 1, a call sends one request, and an item refers to its client's last acquire in the script.
 func Parse(text string) (history.Params, history.Events) {
 	s := scriptState{grant: map[int]history.Event{}, acquire: map[int]history.Event{}}
+	var guarantees oracle.Guarantees
 	for process, item := range strings.Split(text, ";") {
 		words := strings.Fields(item)
 		if len(words) > 0 && words[0][0] >= 'a' {
@@ -38,9 +40,10 @@ func Parse(text string) (history.Params, history.Events) {
 			continue
 		}
 		for _, w := range words {
-			SetField(w, &s.p, &s.p.Promises, &s.p.Contract)
+			SetField(w, &s.p, &s.p.Promises, &guarantees, &s.p.Contract)
 		}
 	}
+	s.p.Oracle = guarantees.Encode()
 	return s.p, Sort(s.h)
 }
 

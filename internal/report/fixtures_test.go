@@ -130,15 +130,19 @@ func violating() *executor.Result {
 		{Name: verdict.ProtectedEffectFenced, Verdict: verdict.OK, Detail: "no stale access and no lost update in 4 accesses, 1 rejected"},
 		{Name: verdict.ProtectedEffectUnfenced, Verdict: verdict.NotApplicable, Informational: true, Detail: "no access was recorded"},
 		{Name: verdict.TokenOrder, Verdict: verdict.OK, Detail: "tokens rose in 4 grants"},
-		{Name: verdict.LossNotice, Verdict: verdict.NotApplicable, Detail: "no holder reached an end of validity, and no notice is promised"},
+		{Name: verdict.LossNotification, Verdict: verdict.NotApplicable, Detail: "no holder reached an end of validity, and no notice is promised"},
 		{Name: verdict.Progress, Verdict: verdict.Unknown, Detail: "nobody wanted a lock after 40s"},
-		{Name: verdict.CallReturns, Verdict: verdict.OK, Detail: "every release, renewal and close returned in time"},
+		{Name: verdict.Termination, Verdict: verdict.OK, Detail: "every release, renewal and close returned in time"},
 	}}
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		p.Class = map[string]verdict.Class{verdict.LossNotice: verdict.Notice, verdict.Progress: verdict.Liveness, verdict.CallReturns: verdict.Liveness}[p.Name]
+		p.Class = map[string]verdict.Class{verdict.LossNotification: verdict.Notice, verdict.Progress: verdict.Liveness, verdict.Termination: verdict.Liveness}[p.Name]
+		p.Basis = verdict.Rule
 		if p.Class == "" {
 			p.Class = verdict.Safety
+		}
+		if p.Class == verdict.Safety && p.Name != verdict.MutualExclusion {
+			p.Basis = verdict.Promise
 		}
 		if p.Verdict == verdict.OK || p.Verdict == verdict.Violation {
 			p.Checked = 4

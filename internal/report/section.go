@@ -8,7 +8,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -176,7 +175,7 @@ func (s Section) replay(r *executor.Result, folder string) string {
 func Worst(sections ...Section) verdict.Status {
 	worst := verdict.NotApplicable
 	for _, s := range sections {
-		worst = verdictops.Worst(worst, s.view().Verdict)
+		worst = verdict.Worst(worst, s.view().Verdict)
 	}
 	if worst == verdict.NotApplicable {
 		return verdict.Unknown

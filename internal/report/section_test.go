@@ -107,10 +107,10 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 	}
 }
 
-func TestClassesInAllFormats(t *testing.T) {
+func TestGroupsInAllFormats(t *testing.T) {
 	r := passing()
 	for i := range r.Verdict.Properties {
-		if p := &r.Verdict.Properties[i]; p.Name == verdict.CallReturns {
+		if p := &r.Verdict.Properties[i]; p.Name == verdict.Termination {
 			p.Verdict, p.Detail = verdict.Violation, "a release returned 9s late"
 		}
 	}
@@ -120,7 +120,7 @@ func TestClassesInAllFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range x.Suites[0].Cases[1:] { // after the finding
-		if (c.Failure != nil) != (c.Class == "lockproof.reference.nats.liveness" && c.Name == verdict.CallReturns) {
+		if (c.Failure != nil) != (c.Class == "lockproof.reference.nats.rules" && c.Name == verdict.Termination) {
 			t.Errorf("%s of class %s fails: %v", c.Name, c.Class, c.Failure != nil)
 		}
 	}

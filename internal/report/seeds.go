@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/verdictops"
-	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -21,7 +18,7 @@ func runView(r *executor.Result) *view {
 	s := search.Summarize(r)
 	s.Verdict, s.Vacuous, s.Base.TTL = r.Verdict.Verdict, r.Verdict.Vacuous, scenario.Duration(r.Params.TTL)
 	if r.Interrupted {
-		s.Verdict = verdictops.Worst(s.Verdict, verdict.Unknown)
+		s.Verdict = verdict.Worst(s.Verdict, verdict.Unknown)
 	}
 	return seedsView(s)
 }
@@ -93,7 +90,7 @@ func seedsOutcome(s *search.Summary) string {
 	case !s.Interrupted:
 	case isOneRun(s):
 		interrupted = "interrupted after " + humanize.Duration(s.Sample.Params.End) + " of " +
-			humanize.Duration(s.Base.Length()+limits.SlowNetwork(&s.Sample.Params))
+			humanize.Duration(s.Base.Length()+s.Sample.Guarantees().SlowNetwork(&s.Sample.Params))
 	case s.Requested > 0:
 		interrupted = "interrupted after " + humanize.Count(s.Seeds) + " of " + humanize.Counted(s.Requested, "seed")
 	default:
@@ -120,14 +117,14 @@ func seedsOutcome(s *search.Summary) string {
 func seedWarnings(s *search.Summary) (all []string) {
 	if storeBroken(s) {
 		blame := "A violation is caused by the store, not by the lock."
-		if p, _ := verdict.Decisive(s.Properties, verdict.Violation); p.Name == verdict.Recovery {
+		if p, _ := verdict.Decisive(s.Properties, verdict.Violation); p.DespiteStore {
 			blame = "The lock promises to recover from that, and did not. Other violations may be caused by the store."
 		}
 		all = append(all, "Store contract broken: a fault made the store break its contract. "+blame)
 	}
 	if beyond := s.Base.Plan.Uncovered(s.Base.MaxClockDriftPPM); len(beyond) > 0 && isOneRun(s) {
 		promised := "nothing"
-		if s.Sample.Params.Promises.Recovery > 0 {
+		if s.Sample.Guarantees().Recovery > 0 {
 			promised = "only recovery"
 		}
 		all = append(all, "Beyond the promise: the lock promises "+promised+" under "+joinWords(beyond.Effects())+" as strong as this.")
@@ -139,9 +136,12 @@ func seedWarnings(s *search.Summary) (all []string) {
 	return all
 }
 
-// seedProperties returns the properties, without what holds for only one of many seeds.
+// seedProperties returns the rules and the promised properties, without what holds for only one of many seeds.
 func seedProperties(s *search.Summary) (all []verdict.Property) {
 	for _, p := range s.Properties {
+		if p.Unpromised {
+			continue
+		}
 		if s.Seeds > 1 {
 			p.Events = nil
 		}
@@ -173,31 +173,55 @@ func propertyLabel(p verdict.Property) string {
 	return "not checked"
 }
 
-// addProperties adds the properties as checks, as a brief table of their names by class and result, and as a detailed
-// table for each class. It leaves out the properties that the lock does not promise.
+// propertyGroups has the heading for the properties of each basis, in the order in which a report shows them.
+var propertyGroups = []struct {
+	basis   verdict.Basis
+	heading string
+}{{verdict.Rule, "rules"}, {verdict.Promise, "promises"}, {verdict.Oracle, "oracle"}}
+
+// addProperties adds the properties as checks, as a brief table of their names by group and result, and as a detailed
+// table for each group. The oracle of the reference lock is only in the detailed table, unless it has failed.
 func (v *view) addProperties(properties []verdict.Property) {
-	properties = slices.DeleteFunc(slices.Clone(properties), func(p verdict.Property) bool { return !p.Promised() })
 	brief := table{brief: true}
-	for i, p := range properties {
-		class, label, status := string(p.Class), propertyLabel(p), p.Verdict
-		if p.Informational || isLimitation(p) {
-			status = verdict.NotApplicable
+	for _, group := range propertyGroups {
+		detailed := table{Title: group.heading, detail: true}
+		for _, p := range properties {
+			if cmp.Or(p.Basis, verdict.Rule) != group.basis {
+				continue
+			}
+			detailed.add(p.Name, propertyLabel(p), propertyDetail(p))
+			if p.Basis != verdict.Oracle || p.Verdict == verdict.Violation || p.Verdict == verdict.Unknown {
+				v.Checks = append(v.Checks, propertyCheck(p, group.heading))
+				brief.addProperty(p, group.heading)
+			}
 		}
-		v.Checks = append(v.Checks, check{group: class, name: p.Name, message: p.Detail, status: status})
-		if i == 0 || p.Class != properties[i-1].Class {
-			v.Tables = append(v.Tables, table{Title: strings.TrimSpace(class + " properties"), detail: true})
-		}
-		detail := p.Detail + " (" + p.Counts() + ")"
-		v.Tables[len(v.Tables)-1].add(p.Name, label, detail)
-		switch row := slices.IndexFunc(brief.Rows, func(r []string) bool { return r[0] == class && r[1] == label }); {
-		case isLimitation(p):
-			brief.add(class, label, p.Name+": "+detail)
-		case p.Informational:
-		case row < 0:
-			brief.add(class, label, p.Name)
-		default:
-			brief.Rows[row][2] += ", " + p.Name
+		if len(detailed.Rows) > 0 {
+			v.Tables = append(v.Tables, detailed)
 		}
 	}
 	v.Tables = append(v.Tables, brief)
+}
+
+func propertyDetail(p verdict.Property) string { return p.Detail + " (" + p.Counts() + ")" }
+
+func propertyCheck(p verdict.Property, group string) check {
+	c := check{group: group, name: p.Name, message: p.Detail, status: p.Verdict}
+	if p.Informational || isLimitation(p) {
+		c.status = verdict.NotApplicable
+	}
+	return c
+}
+
+// addProperty adds the name of p to the row for its group and its result. A limitation gets a row of its own.
+func (t *table) addProperty(p verdict.Property, group string) {
+	label := propertyLabel(p)
+	switch row := slices.IndexFunc(t.Rows, func(r []string) bool { return r[0] == group && r[1] == label }); {
+	case isLimitation(p):
+		t.add(group, label, p.Name+": "+propertyDetail(p))
+	case p.Informational:
+	case row < 0:
+		t.add(group, label, p.Name)
+	default:
+		t.Rows[row][2] += ", " + p.Name
+	}
 }

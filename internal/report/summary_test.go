@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -125,8 +126,8 @@ func TestLockIsBlamedForRecovery(t *testing.T) {
 	if v := runView(r); !strings.Contains(v.Warnings[0], excuse) {
 		t.Errorf("without recovery: %s", v.Warnings)
 	}
-	r.Verdict.Properties = append(r.Verdict.Properties, verdict.Property{Name: verdict.Recovery, Verdict: verdict.Violation})
-	if v := runView(r); strings.Contains(v.Warnings[0], excuse) || v.Findings[0].Title != verdict.Recovery {
+	r.Verdict.Properties = append(r.Verdict.Properties, verdict.Property{Name: oracle.Recovery, Verdict: verdict.Violation})
+	if v := runView(r); strings.Contains(v.Warnings[0], excuse) || v.Findings[0].Title != oracle.Recovery {
 		t.Errorf("%s: %s", v.Findings[0].Title, v.Warnings)
 	}
 }

@@ -101,7 +101,7 @@ func TestTerminalGroupsPropertiesByClass(t *testing.T) {
 		}
 	}
 	for _, p := range r.Verdict.Properties {
-		if p.Class == "" || p.Promised() && seen[p.Name] != string(p.Class) {
+		if p.Class == "" || !p.Unpromised && seen[p.Name] != string(p.Class) {
 			t.Errorf("%s is listed under %q, want %q", p.Name, seen[p.Name], p.Class)
 		}
 	}

@@ -27,6 +27,8 @@ func (s Subject) ValidateContract(p history.Promises) error {
 	switch {
 	case c.SharedByThreads && p.NoRetake:
 		return errors.New("shared_by_threads contradicts the promise no_retake, by which a client is never granted a lock that it holds")
+	case p.ShortestHold > 0 && p.ShortestLease == 0:
+		return errors.New("the promise shortest_hold cannot be checked without a shortest_lease")
 	case permanent && !forever && p.ShortestLease > 0:
 		return fmt.Errorf("a permanent lease never expires, but the promise shortest_lease is %s", p.ShortestLease)
 	case forever && !permanent:

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
@@ -27,6 +28,8 @@ type Subject struct {
 	Digest string
 	// Breaks names the property that the subject is expected to violate.
 	Breaks string
+	// Guarantees, if set, returns the test oracle of the reference lock for the given settings.
+	Guarantees func(subject.Settings) oracle.Guarantees
 	// UsesOracle means that the subject needs an [Oracle], and so the simulated store.
 	UsesOracle bool
 	// DrawFeatures, if set, draws the names of the features that one run uses; choose returns a
@@ -81,6 +84,15 @@ func (s Subject) PromisesFor(set subject.Settings) history.Promises {
 	return s.Promises(set)
 }
 
+// GuaranteesFor returns what the test oracle demands of the lock with the given settings. That is nothing,
+// unless the subject is built on the reference lock.
+func (s Subject) GuaranteesFor(set subject.Settings) oracle.Guarantees {
+	if s.Guarantees == nil {
+		return oracle.Guarantees{}
+	}
+	return s.Guarantees(set)
+}
+
 // Oracle lets a simulated subject check the claims of its API that a history does not show. Its
 // methods take no time and are not affected by faults.
 type Oracle interface {
@@ -99,6 +111,6 @@ type Oracle interface {
 // subject sets UsesOracle. The executor passes the Oracle as an optional interface of env.Observe,
 // which keeps it out of the public Env.
 func OracleOf(env subject.Env) Oracle {
-	oracle, _ := env.Observe.(Oracle)
-	return oracle
+	o, _ := env.Observe.(Oracle)
+	return o
 }

@@ -43,7 +43,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -110,7 +109,7 @@ func (Defaults) Name(r *executor.Result, s verdict.Symptom) Mechanism {
 
 // Describe returns the general title and advice for the kind of the symptom.
 func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice string) {
-	words := symptomtext.Describe(s.Kind)
+	words := s.Kind.Describe()
 	return words.Title, words.Advice
 }
 

@@ -5,7 +5,6 @@ package limits
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -44,7 +43,7 @@ const UnrecordedStalls = 2
 const UnrecordedReadDelay = 2 * WorkSlack
 
 // StallInMeasurement is how much of a measured time may consist of stalls, if the measurement is to
-// be used. The argument "usual" is how long such a time may well be: a lease, or [StartupTime] for the
+// be used. The parameter usual is how long such a time may well be: a lease, or [StartupTime] for the
 // start of a program. Stalls may thus double the true value, or add the usual time to it, and the limits
 // that follow from it grow too.
 func StallInMeasurement(measured, usual time.Duration) time.Duration { return max(measured/2, usual) }
@@ -203,13 +202,13 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 
 	// A hand-off may take twice as long as it did when it was measured.
 	slowHandOff := 2 * m.HandOff.D()
-	// The variable "notice" is how long a waiter may need to notice that the lock is free. A waiter
+	// timeToNotice is how long a waiter may need to notice that the lock is free. A waiter
 	// that polls may need a whole polling interval. The measured hand-off can be much shorter than
 	// that, because the measured waiter may have happened to poll just after the release.
-	notice := max(slowHandOff, min(m.PollEvery.D(), t.Period))
+	timeToNotice := max(slowHandOff, min(m.PollEvery.D(), t.Period))
 
 	// A takeover may take one and a half times as long as usual, because servers expire leases late.
-	t.Expiry = 3*t.Period/2 + notice
+	t.Expiry = 3*t.Period/2 + timeToNotice
 
 	// Release and WakeUp should be well below the length of a lease, so that an expiry cannot hide
 	// a bug. For example, c0's release frees nothing, and c1 gets the lock only when c0's lease
@@ -223,7 +222,7 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	// ShortestLease. With a higher cap, a waiter that had to wait for an expiry would seem to be in
 	// time. But a waiter that is slow to notice a free lock may need longer even without an expiry.
 	// So the cap is never less than t.Release+notice.
-	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+notice))
+	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+timeToNotice))
 
 	// A client may retry a release for a while, but that is pointless once the lease has expired.
 	t.Silence = 3 * t.Period
@@ -241,7 +240,7 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	// reply is lost. The lock then stays taken for one Period, although c0 does not know that it is
 	// the holder. The same may happen to c0's retry. Double those two Periods as a margin, and add
 	// the time to notice the free lock.
-	t.livenessTimeout = 4*t.Period + notice
+	t.livenessTimeout = 4*t.Period + timeToNotice
 	return t
 }
 
@@ -391,41 +390,7 @@ func TaskMargin(p *history.Params) time.Duration {
 	return min(NewTiming(*p.Profile, p.TTL).Period, StartupTime)
 }
 
-// Promises: the guarantees that a lock declares in history.Promises.
-
-// LongestReportedLease applies when a lock tells a client how much is left of another client's
-// lease, for example in the error of a refused acquire. It is the longest time that the lock may
-// report.
-//
-// The limit is the ttl plus margins. Two clocks are involved, the holder's and the caller's, and
-// each may drift by p.MaxDrift() during one ttl. p.NoticeSlack is how late a holder may learn that
-// its lease has ended.
-func LongestReportedLease(p *history.Params) time.Duration {
-	return p.TTL + 2*p.MaxDrift() + p.NoticeSlack
-}
-
-// LongestOwnLease applies when a holder asks how much is left of its own lease. It is the longest
-// time that the lock may report right after a grant or renewal.
-//
-// For a later report, the checker lowers the limit by the true time that has passed since then. But
-// the holder measures that time on its own clock, which may run slow, and so may report too much.
-// The limit therefore has one more p.MaxDrift() than LongestReportedLease.
-func LongestOwnLease(p *history.Params) time.Duration { return LongestReportedLease(p) + p.MaxDrift() }
-
-// WaitToSeeHolder is how long an acquire must have waited before it is expected to know that the
-// lock is held. A shorter wait may have ended before the first reply came.
-func WaitToSeeHolder(ttl time.Duration) time.Duration { return ttl / 4 }
-
-// HeldBeforeWait applies to an acquire that times out, and that should then report that the lock is
-// held. For example, c1's acquire times out while c0 holds the lock. The checker requires that
-// report only if c0 got the lock at least HeldBeforeWait before c1's acquire began, because c1 may
-// not yet have heard of a more recent grant.
-func HeldBeforeWait(ttl time.Duration) time.Duration { return ttl / 2 }
-
-// QuietAfterHealing is how long after the end of all faults a lock may still be taken because of
-// them. For example, a fault delays the write with which c0 acquires the lock. The write may arrive
-// up to one ttl after the faults have ended. It then creates a lease that lasts for another ttl.
-func QuietAfterHealing(ttl time.Duration) time.Duration { return 2 * ttl }
+// Random runs: the wait for a free lock after the last fault.
 
 // Failover is how long a waiter may need to take over from a crashed holder in a random run. The
 // waiter first lets the holder's lease expire. That takes one ttl, plus a margin for the drift of
@@ -433,36 +398,6 @@ func QuietAfterHealing(ttl time.Duration) time.Duration { return 2 * ttl }
 // again. It then needs two round trips, to read the record and to write it.
 func Failover(p *history.Params) time.Duration {
 	return p.TTL + 2*p.MaxDrift() + 2*p.RoundTrip + p.PollEvery
-}
-
-// SlowNetwork is how much longer than p.LivenessTTLs a free lock may go ungranted after the faults of a
-// random run, because of the round trips that the lock declares. The run lasts longer by as much.
-//
-// By its promises, a waiter has to outlast a lease and the dead waiters, take its place, and be handed
-// the lock. The round trips of the last two first use up what the waits leave of p.LivenessTTLs. So the
-// result is 0 on a fast network, and for a lock that declares no round trips.
-//
-//	stated    |--------------- LivenessTTLs ----------------|- SlowNetwork -|
-//	promised  |- ttl -|- DeadWaiters -|- HandOff -|------ round trips ------|
-func SlowNetwork(p *history.Params) time.Duration {
-	if len(p.RoundTrips) == 0 {
-		return 0
-	}
-	promised := &p.Promises
-	trips := RoundTrips(p, promised.WaitRoundTrips+promised.HandOffRoundTrips, slices.Max(p.RoundTrips))
-	waits := p.TTL + promised.DeadWaiters + promised.HandOff
-	spare := max(0, time.Duration(p.LivenessTTLs)*p.TTL-waits)
-	return max(0, trips-spare)
-}
-
-// RoundTrips is how long n requests in a row may take. Each takes the time roundTrip, and the
-// first may also have to open a connection. The function computes in floating point to avoid an
-// overflow, and returns at most history.Forever.
-func RoundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration {
-	if n == 0 {
-		return 0
-	}
-	return time.Duration(min(float64(n)*float64(roundTrip)+float64(p.Reconnect), float64(history.Forever)))
 }
 
 // LongestRetryGap applies to a client that waits for a lock by acquiring again after each failure.

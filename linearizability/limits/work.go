@@ -19,7 +19,7 @@ type WorkInterval struct {
 	From, To time.Duration
 	// Units has the time of each unit of work.
 	Units []time.Duration
-	// The field After is the start of the gap that precedes this interval. It is the time of the
+	// After is the start of the gap that precedes this interval. It is the time of the
 	// process's previous unit of work or, if there is none, the time at which the process started.
 	After time.Duration
 	// MayContinue reports that this interval may really be a continuation of the process's previous

@@ -35,3 +35,15 @@ func (e Evidence) Counts() string {
 	}
 	return text
 }
+
+// Plus returns the sum of e and o. It modifies neither.
+func (e Evidence) Plus(o Evidence) Evidence {
+	sum := Evidence{Checked: e.Checked + o.Checked, Exempted: maps.Clone(e.Exempted)}
+	for reason, n := range o.Exempted {
+		if sum.Exempted == nil {
+			sum.Exempted = map[string]int{}
+		}
+		sum.Exempted[reason] += n
+	}
+	return sum
+}

@@ -1,11 +1,11 @@
 package verdict
 
 // A SymptomKind says what went wrong in a [Symptom]. The constants below are the kinds for the
-// default invariants, which are the rules that every lock must obey. If a lock breaks a promise
-// that it has declared, the kind is the name of that property, such as "fairness".
+// five rules. If a lock breaks a promise that has a property of its own, the kind is the name of that
+// property, such as "token-order".
 type SymptomKind string
 
-// The kinds of symptoms for the default invariants. A loss signal is the notification by which a
+// The kinds of symptoms for the five rules. A loss signal is the notification by which a
 // lock tells its holder that the lease is lost. A client is undisturbed if no fault or pause
 // hinders it at the time. A replica is a running copy of an application that uses the lock.
 const (
@@ -22,6 +22,12 @@ const (
 	// believed that it had the lock more than about one ttl after another client had taken over. Time
 	// in which the former holder was paused does not count.
 	ToldLate SymptomKind = "told-late"
+	// LateNotice means that a lock that promises LossNotice did not signal a loss within
+	// history.Params.NoticeSlack.
+	LateNotice SymptomKind = "loss-notice"
+	// WrongValidity means that a lease said that it was valid after it had ended for its holder, or
+	// that it was not valid while its holder still relied on it.
+	WrongValidity SymptomKind = "valid-answers"
 	// StaleToken means that a former holder, whose lease has ended, has a fencing token at least as
 	// great as the current holder's. A resource then cannot reject the former holder.
 	StaleToken SymptomKind = "stale-token"
@@ -33,6 +39,8 @@ const (
 	// LeaseLost means that an undisturbed holder lost the lock, although its lease should have
 	// lasted.
 	LeaseLost SymptomKind = "lease-lost"
+	// EarlyLoss means that a lease was reported lost before its promised ShortestHold was over.
+	EarlyLoss SymptomKind = "lease-kept"
 	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
 	ExpiredGrant SymptomKind = "expired-grant"
 	// Stuck means that a client could not acquire the lock in time, although nobody held it. For an

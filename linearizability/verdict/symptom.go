@@ -47,8 +47,8 @@ type Symptom struct {
 	At time.Duration `json:"at_ns"`
 	// Size is the duration of an overlap or, in a random run, of a wait for a stuck lock. Otherwise it is 0.
 	Size time.Duration `json:"size_ns,omitempty"`
-	// Count is set only for a symptom of mutual exclusion or of the order of tokens. It is the number of
-	// grants in the whole history that violate that property.
+	// Count is set only for a symptom of mutual exclusion or of a promise. It is the number of such
+	// violations in the whole history.
 	Count int `json:"count,omitempty"`
 	// Events has the indexes in the history of the events that show the symptom, in ascending
 	// order.
@@ -57,6 +57,20 @@ type Symptom struct {
 
 // Violates reports whether the symptom makes the verdict a violation.
 func (s Symptom) Violates() bool { return s.Grade == GradeViolation && !s.Undecided }
+
+// Result returns the result that s gives its property, for [Property.SetResult]. An undecided symptom gives
+// Unknown. Any other gives Violation, which is informational for a warning or a limitation, because those
+// do not fail a run.
+func (s Symptom) Result() Property {
+	p := Property{
+		Verdict: Violation, Informational: s.Grade != GradeViolation,
+		Detail: s.Detail, Lock: s.Lock, At: int64(s.At), Count: s.Count, Size: int64(s.Size), Events: s.Events,
+	}
+	if s.Undecided {
+		p.Verdict, p.Informational = Unknown, false
+	}
+	return p
+}
 
 // A Grade says how grave a symptom is. Only a violation fails a run.
 type Grade uint8

@@ -5,15 +5,14 @@
 // The verdict of a probe, which is a short script of calls and faults, also has a [Symptom] for
 // each way in which the probe broke a rule. Begin with [Verdict].
 //
-// docs/reference/checker.md specifies the rules, and docs/reference/properties.md lists the
-// properties. Times are true times: they count from the start of the run, and do not depend on any
+// docs/reference/checker.md specifies the rules, and docs/reference/promises.md lists the
+// promises. Times are true times: they count from the start of the run, and do not depend on any
 // client's clock.
 package verdict
 
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Status is the result of a check. The zero value is Unknown, so that a missing result is never
@@ -54,8 +53,18 @@ func (s Status) MarshalText() ([]byte, error) {
 // UnmarshalText reads what MarshalText writes.
 func (s *Status) UnmarshalText(b []byte) error { return parseName(s, "status", statusNames[:], b) }
 
+// Worst returns the worse of two statuses. From worst to best, they are Violation, Unknown, OK and
+// NotApplicable.
+func Worst(a, b Status) Status {
+	order := []Status{Violation, Unknown, OK, NotApplicable}
+	if slices.Index(order, b) < slices.Index(order, a) {
+		return b
+	}
+	return a
+}
+
 // parseName looks for the given name in the list of names, and stores its position in *into. If the
-// name is not there, parseName returns an error such as `unknown status "x"`. The parameter "what"
+// name is not there, parseName returns an error such as `unknown status "x"`. The what parameter
 // supplies the word "status" in that message.
 func parseName[T ~uint8](into *T, what string, names []string, name []byte) error {
 	i := slices.Index(names, string(name))
@@ -82,31 +91,39 @@ const (
 	Liveness Class = "liveness"
 )
 
-// The names of the properties, in the order of Verdict.Properties. docs/reference/properties.md
-// says what each property means, and which promise enables it.
+// A Basis says why a lock is checked for a property.
+type Basis string
+
+// The bases.
 const (
-	MutualExclusion         = "mutual-exclusion"
+	// Rule means that every lock is checked for the property.
+	Rule Basis = "rule"
+	// Promise means that a lock is checked for the property if it declares so; see history.Promises.
+	Promise Basis = "promise"
+	// Oracle means that the property belongs to the tests of Lockproof's own reference lock. The
+	// verdict on any other lock has no such property.
+	Oracle Basis = "oracle"
+)
+
+// The names of the five rules, which docs/reference/checker.md specifies.
+const (
+	MutualExclusion  = "mutual-exclusion"
+	LossNotification = "loss-notification"
+	LeaseRetention   = "lease-retention"
+	Progress         = "progress"
+	Termination      = "termination"
+)
+
+// The names of the properties that a lock may promise, which docs/reference/promises.md lists.
+const (
 	LockLinearizability     = "lock-linearizability"
 	ProtectedEffectFenced   = "protected-effect-fenced"
 	ProtectedEffectUnfenced = "protected-effect-unfenced"
 	TokenOrder              = "token-order"
 	DataKept                = "data-kept"
-	Recovery                = "recovery"
-	LossNotice              = "loss-notice"
-	LeaseKept               = "lease-kept"
+	Replicated              = "replicated"
 	EndIsFinal              = "end-is-final"
-	ValidAnswers            = "valid-answers"
-	HolderAnswers           = "holder-answers"
 	RenewalOff              = "renewal-off"
-	Progress                = "progress"
-	CallReturns             = "call-returns"
-	AcquirePersists         = "acquire-persists"
-	NoSpuriousRefusal       = "no-spurious-refusal"
-	HandOff                 = "hand-off"
-	Starvation              = "starvation"
-	Fairness                = "fairness"
-	RenewalInterval         = "renewal-interval"
-	LeaseRenewed            = "lease-renewed"
 )
 
 // RunsOnce is the name of the property that no task runs twice. It applies to an application with
@@ -120,6 +137,13 @@ type Property struct {
 	Name string `json:"name"`
 	// Class is the category of the property.
 	Class Class `json:"class,omitempty"`
+	// Basis says whether the property is a rule or a promise.
+	Basis Basis `json:"basis,omitempty"`
+	// DespiteStore means that the property must hold even if the store has broken its contract.
+	DespiteStore bool `json:"despite_store,omitempty"`
+	// Unpromised means that the property is NotApplicable because the lock does not promise it. A
+	// promised property also gets that status if the history gave no chance to check it.
+	Unpromised bool `json:"unpromised,omitempty"`
 	// Verdict says whether the property held.
 	Verdict Status `json:"verdict"`
 	// Informational means that the overall verdict does not depend on this property.
@@ -160,12 +184,11 @@ type Verdict struct {
 	// a random run. The verdict is then Unknown.
 	Vacuous string `json:"vacuous,omitempty"`
 	// StoreContractBroken means that faults made the store violate its own guarantees, so a
-	// violation need not be a bug in the lock. A violation of Recovery is still a bug, because that
-	// property is about recovering from such faults.
+	// violation need not be a bug in the lock, unless its property has DespiteStore set.
 	StoreContractBroken bool `json:"store_contract_broken,omitempty"`
-	// Properties has a result for every property, including those that do not apply. The results
-	// are in the order of the constants that name the properties. A history of tasks has other
-	// properties: see [RunsOnce].
+	// Properties has a result for every rule and every promise, including those that do not apply.
+	// They are ordered by class: Safety, Notice, Liveness. A history of tasks has other properties:
+	// see [RunsOnce].
 	Properties []Property `json:"properties"`
 	// Symptoms lists what went wrong in a probe, the gravest symptom first. It is nil for other
 	// runs.
@@ -182,24 +205,43 @@ func (v *Verdict) Property(name string) (Property, bool) {
 	return Property{}, false
 }
 
-// Promised reports whether the lock promises the property, or the property needs no promise. The
-// status NotApplicable alone does not show that, because a promised property also gets that status
-// if the history gave no chance to check it.
-func (p Property) Promised() bool {
-	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
+// SetResult replaces the result in p by that in r. It keeps the fields that say which property p
+// is: Name, Class, Basis and DespiteStore.
+func (p *Property) SetResult(r Property) {
+	r.Name, r.Class, r.Basis, r.DespiteStore = p.Name, p.Class, p.Basis, p.DespiteStore
+	*p = r
+}
+
+// Conclude returns the overall verdict for a list of properties, which are the results of one
+// history or the worst results of many histories. The verdict is the worst status among the
+// properties that are not informational.
+//
+// A run that tested no safety property must not pass. So if the verdict would be OK but no safety
+// property is OK, the verdict is Unknown, and vacuous gives the reason.
+func Conclude(properties []Property) (status Status, vacuous string) {
+	status = OK
+	safe := false // whether some safety property is OK
+	for i := range properties {
+		if p := &properties[i]; !p.Informational {
+			status = Worst(status, p.Verdict)
+			safe = safe || p.Class == Safety && p.Verdict == OK
+		}
+	}
+	if status == OK && !safe {
+		return Unknown, "no safety property had the chance to fail"
+	}
+	return status, ""
 }
 
 // Decisive returns the property that best explains the given overall verdict. That is the first
-// property that has the same status and is not informational, except that a violation of Recovery
-// is preferred to other violations. Decisive returns false if there is no such property.
+// property that has the same status and is not informational, except that a violation with
+// DespiteStore is preferred to other violations. Decisive returns false if there is no such property.
 func Decisive(properties []Property, verdict Status) (Property, bool) {
 	first := -1
 	for i := range properties {
 		p := &properties[i]
-		// Recovery is checked only after the store has lost a write, or the lock's record was tampered
-		// with. After such a fault, even a correct lock may violate other properties. But a failure to
-		// recover is a bug in the lock, so prefer it.
-		preferred := first < 0 || verdict == Violation && p.Name == Recovery
+		// After a store has broken its contract, even a correct lock may violate other properties.
+		preferred := first < 0 || verdict == Violation && p.DespiteStore
 		if p.Verdict == verdict && !p.Informational && preferred {
 			first = i
 		}

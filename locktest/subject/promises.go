@@ -25,19 +25,9 @@ const (
 	Permanent = history.Permanent
 )
 
-// Promises are the guarantees that a lock claims, and against which it is checked. The zero value
-// promises only mutual exclusion. See [history.Promises] for the fields.
+// Promises are what a lock claims beyond the five rules that every lock is checked against. The zero
+// value promises nothing further. See [history.Promises] for the fields.
 type Promises = history.Promises
-
-// The structs that are embedded in [Promises].
-type (
-	// Resilience has the promises about the networks in which a holder keeps its lease.
-	Resilience = history.Resilience
-	// Fairness has the promises about the order in which waiters are granted the lock.
-	Fairness = history.Fairness
-	// Cleanup says what a failed acquire may leave behind in the store.
-	Cleanup = history.Cleanup
-)
 
 // Forever is the value of Promises.ShortestLease for a lock whose leases never expire.
 const Forever = history.Forever

@@ -19,7 +19,7 @@ type Spec struct {
 	// violation, only if the design is declared here.
 	Contract Contract
 	// Promises returns what the lock guarantees when it is configured with the given settings. The
-	// lock is checked against these promises. If Promises is nil, only mutual exclusion is checked.
+	// lock is checked against these promises. If Promises is nil, only the five rules are checked.
 	Promises func(Settings) Promises
 	// ValidateSettings, if not nil, returns an error if the lock cannot be configured with the
 	// settings.

@@ -37,21 +37,20 @@ var layers = []layer{
 	{dir: "internal/wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"fault", "internal"}},
 	{dir: "history/worklog", only: []string{"history"}},
-	{dir: "internal/historytest", only: []string{"fault", "history"}},
+	{dir: "internal/oracle", only: []string{"history"}},
+	{dir: "internal/historytest", only: []string{"fault", "history", "internal/oracle"}},
 	{dir: "linearizability/limits", only: []string{"history"}},
 	{dir: "linearizability/verdict", only: []string{"internal", "history"}},
-	{dir: "internal/verdictops", only: []string{"linearizability/verdict"}},
-	{dir: "internal/symptomtext", only: []string{"linearizability/verdict"}},
-	{dir: "linearizability", only: []string{"linearizability", "fault", "internal", "history", "linearizability/limits"}, external: true},
+	{dir: "linearizability", only: []string{"linearizability", "fault", "internal", "history", "internal/oracle"}, external: true},
 	{dir: "locktest/subject", only: []string{"lock", "history"}},
-	{dir: "internal/subjects", only: []string{"internal/redact", "internal/live/lastwords", "lock", "history", "locktest/subject"}, external: true},
+	{dir: "internal/subjects", only: []string{"internal/redact", "internal/live/lastwords", "lock", "history", "internal/oracle", "locktest/subject"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault"}},
 	{dir: "internal/wire/simlog", only: []string{"lock", "fault", "internal/wire", "sim"}},
 	{dir: "internal/live", only: []string{"internal", "internal/live", "lock", "fault", "internal/wire", "history", "locktest/subject", "internal/subjects"}},
 	{dir: "internal/workload/timing", only: []string{}},
 	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
 	{dir: "internal/executor/script", only: []string{"fault", "history", "internal/workload/timing"}},
-	{dir: "internal/executor/scenario", only: []string{"lock", "fault", "history", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor/script"}},
+	{dir: "internal/executor/scenario", only: []string{"lock", "fault", "history", "internal/oracle", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor/script"}},
 	{dir: "internal/executor/backend"},
 	{dir: "internal/executor/world"},
 	{dir: "internal/executor/call", only: []string{"lock", "history", "locktest/subject", "internal/subjects", "sim", "internal/executor"}},
@@ -59,14 +58,14 @@ var layers = []layer{
 	{dir: "internal/workload/random"},
 	// This layer has the Workload interface, and every workload that has no line of its own, so that a new
 	// one needs none. workloadProblem has further rules.
-	{dir: "internal/workload", only: []string{"internal", "lock", "fault", "internal/wire", "history", "linearizability/limits", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor", "internal/workload/timing"}},
-	{dir: "internal/workload/library", only: []string{"internal", "lock", "fault", "internal/wire", "history", "linearizability/limits", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/executor", "internal/workload/timing", "internal/workload"}},
+	{dir: "internal/workload", only: []string{"internal", "lock", "fault", "internal/wire", "history", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor", "internal/workload/timing"}},
+	{dir: "internal/workload/library", only: []string{"internal", "lock", "fault", "internal/wire", "history", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/executor", "internal/workload/timing", "internal/workload"}},
 	{dir: "internal/workload/registry"},
 	{dir: "internal/explore/finding", only: []string{"history", "linearizability", "internal/executor"}},
 	{dir: "internal/explore/search"},
 	{dir: "internal/explore"},
 	{dir: "internal/workload/apptest"},
-	{dir: "internal/report", only: []string{"internal", "internal/live/lastwords", "lock", "fault", "sim", "internal/wire", "history", "linearizability/limits", "linearizability", "internal/executor", "internal/workload", "internal/explore"}, external: true},
+	{dir: "internal/report", only: []string{"internal", "internal/live/lastwords", "lock", "fault", "sim", "internal/wire", "history", "internal/oracle", "linearizability", "internal/executor", "internal/workload", "internal/explore"}, external: true},
 	{dir: "locktest"},
 	{dir: "internal/servers", external: true},
 	{dir: "testbed", only: []string{"internal/executor/backend", "internal/servers"}},
@@ -89,26 +88,15 @@ func layerOf(dir string) int {
 	return best
 }
 
-// companions lists, for a public package, the internal packages that have the operations on its types
-// which users do not need.
-var companions = map[string][]string{
-	"history":         {"history/worklog"},
-	"linearizability": {"internal/verdictops", "internal/symptomtext"},
-}
-
 // inTree reports whether dir is in a tree that layer.only names. There, "internal" stands for
 // the small helpers alone, and not for the layers that share their folder. Likewise,
-// "internal/workload" stands for that one package. The name of a public package also stands for its
-// companions.
+// "internal/workload" stands for that one package.
 func inTree(dir, tree string) bool {
 	if tree == "internal" {
 		return layerOf(dir) == layerOf("internal")
 	}
 	if tree == "internal/workload" {
 		return dir == tree
-	}
-	if slices.Contains(companions[tree], dir) {
-		return true
 	}
 	return within(dir, tree)
 }
@@ -173,7 +161,7 @@ var mayReadVerdicts = regexp.MustCompile(`^(workload|plan|name)(_\w+)?\.go$`)
 
 // workloadProblem returns why the rules for workloads forbid s to import our package dir, or "".
 func workloadProblem(s *source, dir string) string {
-	judges := dir == "internal/workload" || inTree(dir, "linearizability")
+	judges := dir == "internal/workload" || inTree(dir, "linearizability") && dir != "linearizability/limits" // a script waits by the limits
 	switch {
 	case isWorkload(dir) && (within(s.dir(), "internal/explore") || s.dir() == "internal/workload"):
 		return "only the interface of a workload may be known here, not " + dir

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
@@ -30,9 +31,9 @@ var breakages = []struct{ name, faults, property, file, old, replacement string 
 		"release.go", `if l.o.scoped`, `$0 && !UNDONE`},
 	{"close-leaves-waiter", "all", random.APIContract,
 		"pending.go", `last != nil || h.doubts > 0`, `($0) && !(UNDONE && a.c.onClose.isStopped())`},
-	{"deleted-record-unnoticed", "remove-record", verdict.Recovery,
+	{"deleted-record-unnoticed", "remove-record", oracle.Recovery,
 		"core.go", `if !v.names(h.holder.ID) {`, unnoticed},
-	{"lost-write-unnoticed", "lost-write", verdict.Recovery,
+	{"lost-write-unnoticed", "lost-write", oracle.Recovery,
 		"core.go", `if !v.names(h.holder.ID) {`, unnoticed},
 	{"renew-after-release", "all", random.APIContract,
 		"lease.go", `err = ended`, `$0; if UNDONE && ended == ErrReleased && ctx.Err() == nil { err = nil }`},

@@ -108,10 +108,6 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 		if r.Verdict.Verdict != verdict.Violation {
 			return report.Section{}, context.Cause(ctx)
 		}
-		for i := range r.Verdict.Properties {
-			p := &r.Verdict.Properties[i]
-			p.Detail = strings.Replace(p.Detail, "out of time", "interrupted", 1)
-		}
 	}
 	return report.Section{Result: r, Folder: folder}, nil
 }

@@ -291,7 +291,7 @@ func TestHoldLateNoticeIsNoViolation(t *testing.T) {
 	p.close()
 	v := linearizability.Check(t.Context(),
 		history.Params{TTL: 10, End: 20, Promises: p.promises}, p.history)
-	for _, name := range []string{verdict.MutualExclusion, verdict.LeaseKept} {
+	for _, name := range []string{verdict.MutualExclusion, verdict.LeaseRetention} {
 		if found, _ := v.Property(name); found.Verdict != verdict.OK {
 			t.Errorf("%s is %s: %s%s", name, found.Verdict, found.Detail, v.Malformed)
 		}

@@ -52,7 +52,7 @@ const (
 	// login needs fewer.
 	maxHandshake = 12
 	// tripsPerConnect limits the time, not the number, of those round trips. A subject promises to
-	// tolerate round trips up to a certain length (history.Promises.MaxRoundTrip). When Scenario.Draw
+	// tolerate round trips up to a certain length (oracle.Guarantees.MaxRoundTrip). When Scenario.Draw
 	// chooses a long handshake, it keeps the clients near enough to connect in about tripsPerConnect
 	// times that length. That is the time of one slow round trip each for TCP, TLS and a login.
 	tripsPerConnect = 3

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -37,10 +37,10 @@ const (
 // parameter p has the subject's promises.
 //
 // Both kinds of large run test whether a holder keeps its lease while many other clients are
-// active. Not every lock guarantees that. One that does says so with the promise p.MaxRoundTrip: "a
+// active. Not every lock guarantees that. One that does says so with the guarantee p.MaxRoundTrip: "a
 // holder keeps its lease, whatever other clients do, if its round trips take at most this long". So
 // only a subject with that promise gets large runs; see copesWithDistance.
-func (s Scenario) drawPopulation(p history.Promises) population {
+func (s Scenario) drawPopulation(p oracle.Guarantees) population {
 	if s.Workload.Crowd == 0 || !s.copesWithDistance(p) || !Simulated(s.Backend) {
 		return ordinary
 	}
@@ -68,7 +68,7 @@ func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 		s.AskedFor = nil
 	}
 	s.Leases = nil
-	kind := s.drawPopulation(s.Promises(subject))
+	kind := s.drawPopulation(s.Guarantees(subject))
 	if kind != ordinary {
 		s.AskedFor = &Size{s.Clients, s.Locks}
 		r := sim.NewRandom(s.Seed)
@@ -85,7 +85,7 @@ func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 // drawCrowd draws the distance from the store and the behavior of each client of a crowd. A
 // distance is the time that is added to each of the client's round trips. mayRead says whether the
 // subject has a shared mode.
-func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
+func (s Scenario) drawCrowd(p oracle.Guarantees, mayRead bool) []Client {
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("crowd/clients", uint64(n))) }
 	// distance draws one of limit/8, 2*limit/8 and so on, up to limit.
@@ -120,7 +120,7 @@ func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 // percent of the run. It is then reduced, if necessary, so that the store can serve one request of
 // every client within p.MaxRoundTrip. That matters when all clients send at once. If the last of
 // them had to wait longer for its reply, even a correct lock would be allowed to lose its lease.
-func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime Duration) {
+func (s Scenario) drawFleet(p oracle.Guarantees) (clients []Client, serviceTime Duration) {
 	percent := Duration(10 + sim.NewRandom(s.Seed).Choose("fleet/load", 21))
 	var perSecond float64 // renewals per second, of all clients together
 	for i := range s.Clients {
@@ -144,7 +144,7 @@ func (s Scenario) Backlog() time.Duration { return time.Duration(s.Clients) * s.
 // promises to keep its leases with round trips of up to p.MaxRoundTrip. Only the difference between
 // the two can be added. So require a promise of more than twice sim.MaxRoundTrip, which leaves a
 // difference that is worth testing.
-func (s Scenario) copesWithDistance(p history.Promises) bool {
+func (s Scenario) copesWithDistance(p oracle.Guarantees) bool {
 	return p.MaxRoundTrip > 2*sim.MaxRoundTrip && s.Probe == nil
 }
 
@@ -158,7 +158,7 @@ func (s Scenario) copesWithDistance(p history.Promises) bool {
 // renewals. With the probability Workload.Uneven, drawClients also makes the network slow in one of
 // three ways, to test whether those renewals still succeed. The slowness stays within the limits
 // that the subject promises to cope with.
-func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
+func (s Scenario) drawClients(p oracle.Guarantees) (clients []Client, handshake int) {
 	if s.Workload.Uneven == 0 || !s.copesWithDistance(p) {
 		return nil, 0
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/models"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
@@ -61,8 +61,8 @@ func TestCrowdsOnlyWhereWanted(t *testing.T) {
 
 func TestFleetWithShortOutageIsValid(t *testing.T) {
 	tested := reference.Subject()
-	tested.Promises = func(s subject.Settings) history.Promises {
-		p := reference.Subject().Promises(s)
+	tested.Guarantees = func(s subject.Settings) oracle.Guarantees {
+		p := reference.Subject().Guarantees(s)
 		p.MaxOutage = 10 * time.Millisecond // less than the store needs to serve a fleet
 		return p
 	}

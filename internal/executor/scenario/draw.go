@@ -81,7 +81,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	if err := g.Validate(); err != nil {
 		return s, err
 	}
-	s.Plan = s.drawOutages(s.Promises(subject))
+	s.Plan = s.drawOutages(s.Guarantees(subject))
 	if s.Plan == nil {
 		s.Plan = fault.Generate(sim.NewRandom(seed), g)
 	}
@@ -152,7 +152,7 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	if subject.Preemptible && r.Choose("world/preempt", 3) == 0 {
 		v.PreemptEvery = 20 + int(r.Choose("world/preempt", 200))
 	}
-	switch p := s.Promises(subject); s.drawPopulation(p) {
+	switch p := s.Guarantees(subject); s.drawPopulation(p) {
 	case crowd:
 		v.Clients = s.drawCrowd(p, subject.SharedMode)
 	case fleet:

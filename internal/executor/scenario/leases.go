@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
@@ -96,77 +97,29 @@ func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 	return p
 }
 
+// Guarantees is like Promises, for the test oracle of the reference lock.
+func (s Scenario) Guarantees(subject subjects.Subject) oracle.Guarantees {
+	g := subject.GuaranteesFor(s.Settings(0))
+	for i := 1; i < len(s.Leases); i++ {
+		g = g.Common(subject.GuaranteesFor(s.Settings(i)))
+	}
+	return g
+}
+
 // commonPromises returns the promises that both of its arguments make, by taking the weaker value
-// of each field. Most boolean fields are guarantees, which remain only if both arguments have them.
-// A few are exceptions to a guarantee, which remain if either argument has them. For example,
-// FencedOnly allows a holder to learn late that it has lost the lock.
+// of each field.
 func commonPromises(a, b history.Promises) history.Promises {
-	a.Holders = max(a.Holders, b.Holders)
-	a.ShortestLease = min(a.ShortestLease, b.ShortestLease)
-	a.ShortestHold = min(a.ShortestHold, b.ShortestHold)
-	a.Release = min(a.Release, b.Release)
-	for _, both := range []struct {
-		a *bool
-		b bool
-	}{
-		{&a.NoRetake, b.NoRetake},
-		{&a.EndIsFinal, b.EndIsFinal},
-		{&a.LossNotice, b.LossNotice},
-		{&a.Tokens, b.Tokens},
-		{&a.KeepsTrying, b.KeepsTrying},
-		{&a.GrantsFree, b.GrantsFree},
-		{&a.RenewalOff, b.RenewalOff},
-		{&a.Exact, b.Exact},
-		{&a.Replicated, b.Replicated},
-	} {
-		*both.a = *both.a && both.b
+	return history.Promises{
+		Holders:       max(a.Holders, b.Holders),
+		ShortestLease: min(a.ShortestLease, b.ShortestLease),
+		ShortestHold:  min(a.ShortestHold, b.ShortestHold),
+		Release:       min(a.Release, b.Release),
+		NoRetake:      a.NoRetake && b.NoRetake,
+		EndIsFinal:    a.EndIsFinal && b.EndIsFinal,
+		LossNotice:    a.LossNotice && b.LossNotice,
+		Tokens:        a.Tokens && b.Tokens,
+		Replicated:    a.Replicated && b.Replicated,
+		RenewalOff:    a.RenewalOff && b.RenewalOff,
+		FencedOnly:    a.FencedOnly || b.FencedOnly, // it weakens mutual exclusion
 	}
-	a.FencedOnly = a.FencedOnly || b.FencedOnly
-	a.CallLimit = looser(a.CallLimit, b.CallLimit)
-	a.RenewEvery = looser(a.RenewEvery, b.RenewEvery)
-	a.HandOff = looser(a.HandOff, b.HandOff)
-	a.Recovery = looser(a.Recovery, b.Recovery)
-	a.MaxRoundTrip = min(a.MaxRoundTrip, b.MaxRoundTrip)
-	a.MaxOutage = min(a.MaxOutage, b.MaxOutage)
-	a.MaxQuietRoundTrip = min(a.MaxQuietRoundTrip, b.MaxQuietRoundTrip)
-	a.TryRoundTrips = looser(a.TryRoundTrips, b.TryRoundTrips)
-	a.Fairness = commonFairness(a.Fairness, b.Fairness)
-	a.Withdraws = min(a.Withdraws, b.Withdraws)
-	a.RevivesReaders = a.RevivesReaders || b.RevivesReaders
-	a.RevivesWriters = a.RevivesWriters || b.RevivesWriters
-	a.HandOffRoundTrips = max(a.HandOffRoundTrips, b.HandOffRoundTrips)
-	a.DeadWaiters = max(a.DeadWaiters, b.DeadWaiters)
-	// HandOff limits how long a hand-off may take, and HandOffRoundTrips and DeadWaiters each add
-	// time to that limit. If HandOff is 0, there is no limit to add to, so clear them too.
-	if a.HandOff == 0 {
-		a.HandOffRoundTrips = 0
-		a.DeadWaiters = 0
-	}
-	return a
-}
-
-// commonFairness is like commonPromises, for the promises about the order in which waiters get the
-// lock.
-func commonFairness(a, b history.Fairness) history.Fairness {
-	common := history.Fairness{
-		WaitGrants:  looser(a.WaitGrants, b.WaitGrants),
-		FairAfter:   looser(a.FairAfter, b.FairAfter),
-		StrictOrder: a.StrictOrder && b.StrictOrder,
-		Reserves:    a.Reserves || b.Reserves,
-	}
-	// FairAfter and WaitGrants limit how a waiter may be overtaken. They apply only once the waiter
-	// has joined the queue, which may take WaitRoundTrips round trips. If neither of the two promises
-	// remains, WaitRoundTrips has no meaning, so leave it 0.
-	if common.FairAfter > 0 || common.WaitGrants > 0 {
-		common.WaitRoundTrips = max(a.WaitRoundTrips, b.WaitRoundTrips)
-	}
-	return common
-}
-
-// looser returns the larger of two limits, where 0 means no limit.
-func looser[T int | time.Duration](a, b T) T {
-	if a == 0 || b == 0 {
-		return 0
-	}
-	return max(a, b)
 }

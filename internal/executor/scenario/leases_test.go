@@ -68,36 +68,19 @@ func TestLeasesPerClient(t *testing.T) {
 
 func TestCommonPromises(t *testing.T) {
 	all := history.Promises{}
-	v := reflect.ValueOf(&all).Elem()
-	var fill func(v reflect.Value)
-	fill = func(v reflect.Value) {
-		for i := range v.NumField() {
-			switch f := v.Field(i); f.Kind() {
-			case reflect.Bool:
-				f.SetBool(true)
-			case reflect.Struct:
-				fill(f)
-			case reflect.Uint8:
-				f.SetUint(2)
-			default:
-				f.SetInt(7)
-			}
+	for _, f := range reflect.ValueOf(&all).Elem().Fields() {
+		switch f.Kind() {
+		case reflect.Bool:
+			f.SetBool(true)
+		case reflect.Uint8:
+			f.SetUint(2)
+		default:
+			f.SetInt(7)
 		}
 	}
-	fill(v)
 	all.FencedOnly = false // FencedOnly weakens the promises
 	if got := scenario.CommonPromises(all, history.Promises{FencedOnly: true}); !got.FencedOnly {
 		t.Error("FencedOnly was lost")
-	}
-	all.Reserves = false // so does Reserves
-	if got := scenario.CommonPromises(all, history.Promises{Fairness: history.Fairness{Reserves: true}}); !got.Reserves {
-		t.Error("Reserves was lost")
-	}
-	all.RevivesReaders = false
-	all.RevivesWriters = false
-	revives := history.Promises{Cleanup: history.Cleanup{RevivesReaders: true, RevivesWriters: true}}
-	if got := scenario.CommonPromises(all, revives); got.Cleanup != revives.Cleanup {
-		t.Errorf("common to all and a lock that revives holders is %+v", got)
 	}
 	all.Holders = 0 // and more holders
 	if got := scenario.CommonPromises(history.Promises{Holders: 2}, history.Promises{Holders: 3}); got.Holders != 3 {
@@ -113,8 +96,8 @@ func TestCommonPromises(t *testing.T) {
 		t.Errorf("common to none and all is %+v", got)
 	}
 	longer := all
-	longer.ShortestLease, longer.CallLimit = 9, 9
-	if got := scenario.CommonPromises(all, longer); got.ShortestLease != 7 || got.CallLimit != 9 {
-		t.Errorf("shortest lease %d, call limit %d, want 7, 9", got.ShortestLease, got.CallLimit)
+	longer.ShortestLease = 9
+	if got := scenario.CommonPromises(all, longer); got.ShortestLease != 7 {
+		t.Errorf("shortest lease %d, want 7", got.ShortestLease)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -22,9 +22,9 @@ import (
 const outageSeeds = 10
 
 // drawOutages returns a plan of outages that a holder must survive, or nil if the run is to have
-// random faults instead. p has the subject's promises. No outage lasts longer than p.MaxOutage, but
+// random faults instead. p has the subject's guarantees. No outage lasts longer than p.MaxOutage, but
 // each is meant to come close to it.
-func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
+func (s Scenario) drawOutages(p oracle.Guarantees) (plan fault.Plan) {
 	// A fleet, which is a run in which each client has a lock of its own, gets a different plan.
 	if s.drawPopulation(p) == fleet {
 		return s.drawHeldMessages(p)
@@ -65,7 +65,7 @@ func nearly(r fault.Chooser, stream string, d time.Duration) time.Duration {
 // lock of their own. Every four ttls, the network holds back the messages of all clients, and later
 // delivers them together. Every holder must keep its lease. The plan is nil if s.Kinds does not
 // include fault.Hold, or if the store is so busy that it leaves no time for an outage.
-func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
+func (s Scenario) drawHeldMessages(p oracle.Guarantees) (plan fault.Plan) {
 	// When the fault ends, the store gets a request from every client at once, and needs s.Backlog() to
 	// serve them all. For the client that is served last, the outage thus lasts for the length of the
 	// fault plus s.Backlog(). Keep that sum within 90% of p.MaxOutage.

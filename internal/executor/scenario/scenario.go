@@ -86,7 +86,7 @@ type Scenario struct {
 	Duration Duration `json:"duration"`
 	// LivenessTTLs is the length of the liveness phase, as a multiple of TTL. That phase follows
 	// the safety phase and has no faults, so the lock must make progress in it. A slow simulated
-	// network lengthens it; see limits.SlowNetwork.
+	// network lengthens it; see oracle.Guarantees.SlowNetwork.
 	LivenessTTLs int `json:"liveness_ttls"`
 
 	// Strict makes a limitation fail a random run. For a probe, Probe.Strict is used instead.

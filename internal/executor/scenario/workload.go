@@ -65,7 +65,7 @@ type Workload struct {
 	Spread uint64 `json:"spread_permille,omitempty"`
 	// Uneven is the probability that a simulated run has a slow network: some or all clients are
 	// far from the store, or connections are slow to open. Uneven applies only to a subject that
-	// promises to keep its leases even if round trips are slow (history.Promises.MaxRoundTrip).
+	// promises to keep its leases even if round trips are slow (oracle.Guarantees.MaxRoundTrip).
 	Uneven uint64 `json:"uneven_permille,omitempty"`
 	// Crowd is the probability that a simulated run has between 8 and 32 clients, even if fewer
 	// were asked for; see crowds.go. It applies to the same subjects as Uneven.

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -60,7 +61,16 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 		Digest:  a.Digest + b.Digest,
 	}
 	s.Promises = func(set subject.Settings) history.Promises {
-		return commonPromises(a.PromisesFor(set), b.PromisesFor(set))
+		if claimAlike(a, b, set) {
+			return a.PromisesFor(set)
+		}
+		return basicPromises(a.PromisesFor(set), b.PromisesFor(set))
+	}
+	s.Guarantees = func(set subject.Settings) oracle.Guarantees {
+		if claimAlike(a, b, set) {
+			return a.GuaranteesFor(set)
+		}
+		return oracle.Guarantees{}
 	}
 	s.ValidateSettings = func(set subject.Settings) error { return validatePair(a, b, set) }
 	if a.Program != nil {
@@ -97,18 +107,15 @@ func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 	return err
 }
 
-// commonPromises returns the promises against which a run of two locks is checked. If p and q
-// differ at all, only the basic safety promises remain: Holders, FencedOnly, Tokens and
-// ShortestLease.
-//
-// Any other promise is dropped even if both locks make it, because its meaning may depend on a
-// promise in which the locks differ. For example, HandOff limits the time of a hand-off, but
-// HandOffRoundTrips extends that limit. Two locks with the same HandOff may thus have different
-// limits.
-func commonPromises(p, q history.Promises) history.Promises {
-	if p == q {
-		return p
-	}
+// claimAlike reports whether a and b make the same promises and guarantees.
+func claimAlike(a, b subjects.Subject, set subject.Settings) bool {
+	return a.PromisesFor(set) == b.PromisesFor(set) && a.GuaranteesFor(set) == b.GuaranteesFor(set)
+}
+
+// basicPromises returns the promises against which a run of two locks is checked if they do not claim
+// alike. Only the basic safety promises remain. Any other is dropped even if both locks make it, because
+// its meaning may depend on a promise in which the locks differ.
+func basicPromises(p, q history.Promises) history.Promises {
 	return history.Promises{
 		Holders:       p.Holders,
 		FencedOnly:    p.FencedOnly,
@@ -144,7 +151,7 @@ func Unshared(s subjects.Subject, set subject.Settings) (lines []string) {
 		add(m.Reentrant != s.Reentrant, "the reentry")
 		add(m.ReadInWrite != s.ReadInWrite, "the read inside a write")
 		add(m.Downgrades != s.Downgrades, "the downgrade")
-		add(m.PromisesFor(set) != s.PromisesFor(set), "the further promises")
+		add(!claimAlike(m, s, set), "the further promises")
 	}
 	return lines
 }

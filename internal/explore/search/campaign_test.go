@@ -327,7 +327,7 @@ func TestStuckSubjectIsViolation(t *testing.T) {
 		t.Fatalf("%d of %d runs failed, %d kept", s.Failed, s.Seeds, len(s.Failures))
 	}
 	r := s.Failures[0]
-	p, _ := r.Verdict.Property(verdict.CallReturns)
+	p, _ := r.Verdict.Property(verdict.Termination)
 	if p.Verdict != verdict.Violation || !strings.Contains(p.Detail, "search.spin") || len(r.History) == 0 {
 		t.Errorf("%s: %s, %d events", p.Verdict, p.Detail, len(r.History))
 	}

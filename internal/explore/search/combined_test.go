@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
@@ -18,7 +19,7 @@ func TestCombinedPassesAllFaults(t *testing.T) {
 	base := fixture.Default(t, "reference/combined", "all")
 	s := campaign(t, Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(60, fixture.Count(60, 50)), Workers: 2})
 	for _, p := range s.Properties {
-		unused := p.Name == verdict.Starvation || p.Name == verdict.Recovery
+		unused := p.Name == oracle.Starvation || p.Name == oracle.Recovery
 		if !p.Informational && !unused && p.Verdict != verdict.OK {
 			t.Errorf("%s is %s: %s", p.Name, p.Verdict, p.Detail)
 		}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -129,7 +128,7 @@ func mergeProperties(a, b []propertyResult) []propertyResult {
 	}
 	for i := range a {
 		count := a[i].Count + b[i].Count
-		evidence := verdictops.Sum(a[i].Evidence, b[i].Evidence)
+		evidence := a[i].Evidence.Plus(b[i].Evidence)
 		passed := a[i].Verdict == verdict.OK || b[i].Verdict == verdict.OK
 		if worse(b[i], a[i]) {
 			a[i] = b[i]
@@ -163,7 +162,7 @@ func worse(b, a propertyResult) bool {
 		return b.Lacks != ""
 	}
 	if a.Verdict != b.Verdict && (a.Lacks == "" || b.Lacks == "") {
-		return verdictops.Worst(a.Verdict, b.Verdict) == b.Verdict
+		return verdict.Worst(a.Verdict, b.Verdict) == b.Verdict
 	}
 	if a.Verdict == verdict.Violation && a.Size != b.Size {
 		return b.Size > a.Size

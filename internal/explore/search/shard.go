@@ -12,7 +12,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -80,7 +79,7 @@ func (p *ShardResult) checkVerdicts() error {
 	for _, r := range p.Properties {
 		properties = append(properties, r.Property)
 	}
-	status, _ := verdictops.Conclude(properties)
+	status, _ := verdict.Conclude(properties)
 	explained := 0
 	for _, m := range p.Mechanisms {
 		if !slices.Contains(p.Failed, m.First) {

@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/fixture"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
@@ -51,7 +52,7 @@ func passesAllFaults(t *testing.T, subject subjects.Subject) {
 	}
 	// Every promised property was checked at least once. Recovery needs other faults.
 	for _, p := range s.Properties {
-		if p.Verdict == verdict.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") && p.Name != verdict.Recovery {
+		if p.Verdict == verdict.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") && p.Name != oracle.Recovery {
 			t.Errorf("%s does not apply: %s", p.Name, p.Detail)
 		}
 	}
@@ -71,7 +72,7 @@ func TestReferenceTokensFenceDelayedAccesses(t *testing.T) {
 func TestReferenceRecovers(t *testing.T) {
 	base := fixture.Default(t, reference.Name, "lost-write,remove-record,restore-record")
 	s := campaign(t, Campaign{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: max(10, fixture.Count(60, 10)), Workers: 2})
-	for _, name := range []string{verdict.Recovery, verdict.Progress} {
+	for _, name := range []string{oracle.Recovery, verdict.Progress} {
 		if p := property(t, s, name); p.Verdict != verdict.OK {
 			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
 		}
@@ -83,7 +84,7 @@ func TestReferenceRecovers(t *testing.T) {
 func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (after int, r *executor.Result) {
 	t.Helper()
 	faults := "all"
-	if subject.Breaks == verdict.Recovery {
+	if subject.Breaks == oracle.Recovery {
 		faults = string(fault.RemoveRecord)
 	} else if subject.Name == "evicted-by-read" {
 		faults = string(fault.StaleRead)

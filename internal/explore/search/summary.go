@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -98,7 +97,7 @@ func Summarize(r *executor.Result) *Summary {
 // conclude sets s.Verdict from s.Properties. If the runs were interrupted or vacuous, the verdict
 // is unknown instead of ok. For vacuous runs, conclude also sets s.Vacuous.
 func (s *Summary) conclude() {
-	status, unchecked := verdictops.Conclude(s.Properties)
+	status, unchecked := verdict.Conclude(s.Properties)
 	s.Verdict = status
 	// If a property is violated or undecided, that settles the verdict, however little else the
 	// runs tested.

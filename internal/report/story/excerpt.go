@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/live/lastwords"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -71,7 +72,7 @@ func (x *excerpt) narrow(f finding.Finding) {
 	if f.Symptom.Lock != "" {
 		x.locks = x.locks[:1]
 	}
-	if k := f.Symptom.Kind; k == verdict.Progress || k == verdict.HandOff || k == verdict.Starvation {
+	if k := f.Symptom.Kind; k == verdict.Progress || k == oracle.HandOff || k == oracle.Starvation {
 		x.followWait(f.Symptom)
 	}
 	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.From > x.to || s.To < x.from || !x.hasLock(s.First.Lock) })

@@ -42,7 +42,7 @@ func skewMutant() subjects.Subject {
 }
 
 func combine(name, summary string, f features) subjects.Subject {
-	s := variant(name, summary, f.promises, func(env subject.Env) (subject.Locker, error) { return newCombined(env, f) })
+	s := variant(name, summary, f.claims, func(env subject.Env) (subject.Locker, error) { return newCombined(env, f) })
 	s.SharedMode = !f.has(permits)
 	s.UsesOracle = true
 	return s
@@ -138,14 +138,14 @@ const (
 // moment returns a time that is much shorter than any timeout of the lock.
 func moment(s subject.Settings) time.Duration { return s.RequestTimeout / 8 }
 
-// promises returns those of the reference lock, less what the features cost.
-func (f features) promises(s subject.Settings) history.Promises {
-	p := referencePromises(s)
+// claims returns those of the reference lock, less what the features cost.
+func (f features) claims(s subject.Settings) claims {
+	p := referenceClaims(s)
 	switch {
 	case f.has(permits):
-		p = semaphorePromises(s)
+		p = semaphoreClaims(s)
 	case f.has(fair):
-		p = fairPromises(s)
+		p = fairClaims(s)
 	}
 	// expose needs a gap between renewals.
 	p.MaxQuietRoundTrip = min(p.MaxQuietRoundTrip, s.RenewEvery*3/4)
@@ -164,7 +164,7 @@ func (f features) promises(s subject.Settings) history.Promises {
 		p.Release = history.ReleaseProvesGone
 	}
 	if f.has(panics | electionRun | campaign) { // one acquire of the history may take several tickets in turn
-		p.Fairness = history.Fairness{Reserves: true}
+		p.dropOrder()
 	}
 	if f.has(forceRelease | electionRun) { // several steps, each with its own limit
 		p.CallLimit *= 3
@@ -176,7 +176,12 @@ func (f features) promises(s subject.Settings) history.Promises {
 				*limit += 3 * s.TTL / blockFraction // up to three hooks in a row
 			}
 		}
-		p.Fairness = history.Fairness{Reserves: true} // Hooks.Waiting comes before the ticket
+		p.dropOrder() // Hooks.Waiting comes before the ticket
 	}
 	return p
+}
+
+// dropOrder withdraws the guarantees about the order of waiters.
+func (c *claims) dropOrder() {
+	c.WaitGrants, c.WaitRoundTrips, c.FairAfter, c.StrictOrder = 0, 0, 0, false
 }

@@ -17,20 +17,19 @@ import (
 // Election returns package lock/election as a subject. A client holds the lock while its
 // OnStartedLeading callback runs.
 func Election() subjects.Subject {
-	return subjects.Subject{Spec: subject.Spec{
-		Name: "reference/election", Summary: "package lock/election: leader callbacks on the reference lock",
-		Source: "lock/election", Promises: electionPromises, Preemptible: true, LossSignal: true,
-		Contract: history.Contract{Lease: history.Renewed},
-		New: func(env subject.Env) (subject.Locker, error) {
-			return &electionLocker{env: env, elections: map[string]*election.Election{}, terms: map[termID]*electionLease{}}, nil
-		},
-	}}
+	open := func(env subject.Env) (subject.Locker, error) {
+		return &electionLocker{env: env, elections: map[string]*election.Election{}, terms: map[termID]*electionLease{}}, nil
+	}
+	s := variant("reference/election", "package lock/election: leader callbacks on the reference lock", electionClaims, open)
+	s.Source = "lock/election"
+	s.SharedMode = false
+	return s
 }
 
-// electionPromises returns the promises of the underlying lock that an election preserves. An
+// electionClaims returns the claims of the underlying lock that an election preserves. An
 // election has no TryAcquire, no manual renewal and no non-blocking leader query.
-func electionPromises(s subject.Settings) history.Promises {
-	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
+func electionClaims(s subject.Settings) claims {
+	p := claims{Promises: history.LeasePromises(s.TTL, s.MaxClockDriftPPM)}
 	p.Release = history.ReleaseProvesGone
 	p.LossNotice = true
 	p.Tokens = true

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -20,25 +21,35 @@ const Name = "reference"
 
 // Subject returns package lock as a subject, with its default configuration.
 func Subject() subjects.Subject {
-	return variant(Name, "package lock: a lease lock with fencing tokens over compare-and-swap", referencePromises, setup{}.open)
+	return variant(Name, "package lock: a lease lock with fencing tokens over compare-and-swap", referenceClaims, setup{}.open)
 }
 
 // Fair returns package lock with Config.Fair.
 func Fair() subjects.Subject {
-	return variant("reference/fair", "package lock: waiters are served in order (Fair)", fairPromises, setup{fair: true}.open)
+	return variant("reference/fair", "package lock: waiters are served in order (Fair)", fairClaims, setup{fair: true}.open)
+}
+
+// The claims of a variant are what it is checked against, besides the five rules.
+type claims struct {
+	history.Promises
+	oracle.Guarantees
 }
 
 // variant returns a subject that is built on package lock.
-func variant(name, summary string, promises func(subject.Settings) history.Promises, open func(subject.Env) (subject.Locker, error)) subjects.Subject {
-	return subjects.Subject{Spec: subject.Spec{
-		Name: name, Summary: summary, Source: "lock/", Promises: promises, New: open,
-		Preemptible: true, LossSignal: true, SharedMode: true, Contract: history.Contract{Lease: history.Renewed},
-	}}
+func variant(name, summary string, claimed func(subject.Settings) claims, open func(subject.Env) (subject.Locker, error)) subjects.Subject {
+	return subjects.Subject{
+		Spec: subject.Spec{
+			Name: name, Summary: summary, Source: "lock/", New: open,
+			Preemptible: true, LossSignal: true, SharedMode: true, Contract: history.Contract{Lease: history.Renewed},
+			Promises: func(s subject.Settings) history.Promises { return claimed(s).Promises },
+		},
+		Guarantees: func(s subject.Settings) oracle.Guarantees { return claimed(s).Guarantees },
+	}
 }
 
-// referencePromises returns what the default configuration promises. That includes no order.
-func referencePromises(s subject.Settings) history.Promises {
-	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
+// referenceClaims returns what the default configuration claims. That includes no order.
+func referenceClaims(s subject.Settings) claims {
+	p := claims{Promises: history.LeasePromises(s.TTL, s.MaxClockDriftPPM)}
 	margin := slowClockMargin(p)
 	p.LossNotice = true
 	p.Tokens = true
@@ -65,13 +76,13 @@ func referencePromises(s subject.Settings) history.Promises {
 	return p
 }
 
-// fairPromises returns what Config.Fair promises.
-func fairPromises(s subject.Settings) history.Promises {
-	return withOrder(referencePromises(s), s)
+// fairClaims returns what Config.Fair claims.
+func fairClaims(s subject.Settings) claims {
+	return withOrder(referenceClaims(s), s)
 }
 
 // withOrder adds to p what the queue gives and costs.
-func withOrder(p history.Promises, s subject.Settings) history.Promises {
+func withOrder(p claims, s subject.Settings) claims {
 	// At worst a reader creates its key (1), scans and deletes expired tickets (4), scans again (1), loses
 	// its write and reads why (2), looks for a holder among the readers (2), and stores its ticket (1).
 	p.WaitRoundTrips = 11
@@ -92,7 +103,7 @@ func withOrder(p history.Promises, s subject.Settings) history.Promises {
 const maxTicketTTL = 30 * time.Second
 
 // slowClockMargin returns by how much a client with a slow clock overruns a ttl.
-func slowClockMargin(p history.Promises) time.Duration { return 2 * (p.ShortestLease - p.ShortestHold) }
+func slowClockMargin(p claims) time.Duration { return 2 * (p.ShortestLease - p.ShortestHold) }
 
 // requestTimeout returns the lock's RequestTimeout. That of s is for locks that send one request
 // at a time. This one sends copies meanwhile, and waits three times as long. The default of s

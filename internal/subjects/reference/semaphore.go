@@ -3,7 +3,6 @@ package reference
 import (
 	"context"
 
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -15,7 +14,7 @@ const semaphoreHolders = 2
 // Semaphore returns the semaphore of package lock as a subject. Each permit is a lock, and a client
 // acquires any one of them.
 func Semaphore() subjects.Subject {
-	s := variant("reference/semaphore", "package lock: a semaphore for two holders (AcquireAny)", semaphorePromises,
+	s := variant("reference/semaphore", "package lock: a semaphore for two holders (AcquireAny)", semaphoreClaims,
 		semaphore{permits: semaphoreHolders}.open)
 	s.SharedMode = false
 	return s
@@ -30,10 +29,10 @@ func FairSemaphore() subjects.Subject {
 	return s
 }
 
-// semaphorePromises returns the reference promises that hold across permits. Order and hand-off are
+// semaphoreClaims returns the claims of the reference lock that hold across permits. Order and hand-off are
 // defined only for a lock with one holder.
-func semaphorePromises(s subject.Settings) history.Promises {
-	p := referencePromises(s)
+func semaphoreClaims(s subject.Settings) claims {
+	p := referenceClaims(s)
 	p.Holders = semaphoreHolders
 	p.Tokens = false // each permit has its own sequence
 	p.Exact = false

@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -56,7 +55,7 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		// differently from all others.
 		m.Call = workload.LockCall
 		m.Trigger = workload.Trigger(fault.ConflictReply)
-	case symptomtext.Describe(s.Kind).NamesCause:
+	case s.Kind.Describe().NamesCause:
 		// The symptom itself says what is wrong, as in "a blocking acquire gives up at once". It does not
 		// matter which call or fault has shown it.
 		m.Call = workload.LockCall

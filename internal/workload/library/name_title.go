@@ -13,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
-	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -38,7 +37,7 @@ func (w Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice
 // titleOf returns the title of a finding, given its mechanism m and the simplest probe p that shows
 // it. Most titles are a cause and its effect, as in "A canceled wait leaves the lock stuck".
 func titleOf(m workload.Mechanism, p script.Probe) string {
-	words := symptomtext.Describe(m.Symptom)
+	words := m.Symptom.Describe()
 	cause := p.Fault.Effect.Noun()
 	switch {
 	case writtenTitles[m.Kind()] != "":
@@ -148,5 +147,5 @@ func adviceOn(m workload.Mechanism, p script.Probe, grade verdict.Grade) string 
 	case m.Symptom == verdict.StaleHolder && !p.Profile.Renewed:
 		return "Finish well within the lease, counted from before the acquire, or use fencing tokens."
 	}
-	return symptomtext.Describe(m.Symptom).Advice
+	return m.Symptom.Describe().Advice
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -52,7 +51,7 @@ func check(ctx context.Context, subject subjects.Subject, r *executor.Result) {
 		}
 	}
 	if r.Stuck != "" {
-		override(r, verdict.CallReturns, verdict.Violation, "a call of the subject got stuck at "+r.Params.End.String()+
+		override(r, verdict.Termination, verdict.Violation, "a call of the subject got stuck at "+r.Params.End.String()+
 			": it loops forever or blocks outside of its Runtime and Store, "+innermostFrame(r.Stuck))
 	}
 }
@@ -67,13 +66,13 @@ func reportsRenewals(h history.Events) bool {
 func override(r *executor.Result, name string, status verdict.Status, detail string) {
 	for i := range r.Verdict.Properties {
 		if p := &r.Verdict.Properties[i]; p.Name == name {
-			*p = verdict.Property{Name: name, Class: p.Class, Verdict: status, Detail: detail}
+			p.SetResult(verdict.Property{Verdict: status, Detail: detail})
 			if status == verdict.Violation {
 				p.At = int64(r.Params.End)
 			}
 		}
 	}
-	r.Verdict.Verdict = verdictops.Worst(r.Verdict.Verdict, status)
+	r.Verdict.Verdict = verdict.Worst(r.Verdict.Verdict, status)
 }
 
 // innermostFrame returns a phrase such as "in example.com/mylock.(*Lock).Acquire", which names the
@@ -109,6 +108,7 @@ func addAPIContract(r *executor.Result) {
 	p := verdict.Property{
 		Name:     APIContract,
 		Class:    verdict.Notice,
+		Basis:    verdict.Oracle,
 		Verdict:  verdict.OK,
 		Detail:   humanize.Counted(k.Checked, "call") + " did what the API documents",
 		Evidence: verdict.Evidence{Checked: k.Checked},

@@ -32,7 +32,7 @@ func TestLockThatNeverRenewsMustDeclareIt(t *testing.T) {
 		base := fixture.Default(t, tested.Name, "all").WithLongHolds()
 		base.Workload.Spread = 0 // the lock assumes that all clients have the same ttl
 		s := campaign(t, search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: 20, Subject: tested})
-		if p := property(t, s, verdict.LeaseKept); p.Verdict != want {
+		if p := property(t, s, verdict.LeaseRetention); p.Verdict != want {
 			t.Errorf("declared %s: %s is %s: %s", kind, p.Name, p.Verdict, p.Detail)
 		}
 	}
@@ -57,7 +57,7 @@ func TestRestartedClientMayRemoveItsRecord(t *testing.T) {
 	base.Workload.Close = 0  // a close opens the lock again, while a lease may be in use
 	base.Workload.Die = 500
 	s := campaign(t, search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: 20, Subject: tested})
-	if p := property(t, s, verdict.LeaseKept); p.Verdict != verdict.OK {
+	if p := property(t, s, verdict.LeaseRetention); p.Verdict != verdict.OK {
 		t.Errorf("%s is %s: %s", p.Name, p.Verdict, p.Detail)
 	}
 }

@@ -80,11 +80,11 @@ func (g *generator) playPrologue() (holds, bypassed bool) {
 // takeReleasedLock lets c1 acquire lock 0, which c0 has just released, and returns c1's
 // acquisition.
 //
-// If the lock promises never to refuse a free lock (GrantsFree), c1 tests that promise with a try,
+// If the lock guarantees never to refuse a free lock (GrantsFree), c1 tests that with a try,
 // an acquire that does not wait. If the try fails, or the lock makes no such promise, c1 uses a
 // blocking acquire.
 func (g *generator) takeReleasedLock() *executor.Acquisition {
-	if g.promises.GrantsFree {
+	if g.guarantees.GrantsFree {
 		// The checker does not blame a lock for refusing a try while another call is in progress,
 		// because the lock may have been taken at that moment. That is so even if the two calls only
 		// share a timestamp. So sleep before and after the try, or the try might test nothing.

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
@@ -156,9 +157,9 @@ func TestPrologueReleasesLate(t *testing.T) {
 	correct := plainLive(plain{})
 	correct.Promises = func(subject.Settings) history.Promises { return history.Promises{LossNotice: true} }
 	for broken, subject := range map[string]subjects.Subject{
-		"":                      correct,
-		verdict.MutualExclusion: wrapped(correct, func(l subject.Locker, env subject.Env) subject.Locker { return unconditional{l, env} }),
-		verdict.LossNotice:      wrapped(correct, func(l subject.Locker, _ subject.Env) subject.Locker { return noticeless{l} }),
+		"":                       correct,
+		verdict.MutualExclusion:  wrapped(correct, func(l subject.Locker, env subject.Env) subject.Locker { return unconditional{l, env} }),
+		verdict.LossNotification: wrapped(correct, func(l subject.Locker, _ subject.Env) subject.Locker { return noticeless{l} }),
 	} {
 		s, err := campaignLiveWithTTL(t, subject, "lose-request", seeds, time.Second)
 		switch {
@@ -188,8 +189,9 @@ func TestPrologueTriesReleasedLock(t *testing.T) {
 	const seeds = 3
 	correct := plainLive(plain{})
 	correct.Promises = func(subject.Settings) history.Promises {
-		return history.Promises{GrantsFree: true, Release: history.ReleaseProvesGone}
+		return history.Promises{Release: history.ReleaseProvesGone}
 	}
+	correct.Guarantees = func(subject.Settings) oracle.Guarantees { return oracle.Guarantees{GrantsFree: true} }
 	for failed, subject := range map[int]subjects.Subject{
 		0:     correct,
 		seeds: wrapped(correct, func(l subject.Locker, _ subject.Env) subject.Locker { return leaking{l} }),
@@ -198,7 +200,7 @@ func TestPrologueTriesReleasedLock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := property(t, s, verdict.NoSpuriousRefusal); s.Failed != failed || (p.Verdict == verdict.Violation) != (failed > 0) {
+		if p := property(t, s, oracle.NoSpuriousRefusal); s.Failed != failed || (p.Verdict == verdict.Violation) != (failed > 0) {
 			t.Errorf("%d of %d seeds failed, want %d; %s is %s", s.Failed, seeds, failed, p.Name, p.Verdict)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -72,7 +73,7 @@ func TestPromisesDecideVerdict(t *testing.T) {
 			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", verdict.Progress},
 
 		{"round trip of a ttl promised", plain{patient: true},
-			lease(ttl, func(p *history.Promises) { p.MaxRoundTrip = ttl }), "none", verdict.LeaseRenewed},
+			lease(ttl, func(*history.Promises) {}), "none", oracle.LeaseRenewed},
 
 		{"cannot stop renewing", plain{endless: true},
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "none", ""},
@@ -82,12 +83,15 @@ func TestPromisesDecideVerdict(t *testing.T) {
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "pause", verdict.MutualExclusion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			subject := c.lock.subject(c.promises)
-			base := fixture.Default(t, subject.Name, c.faults)
+			tested := c.lock.subject(c.promises)
+			if c.lock.patient {
+				tested.Guarantees = func(subject.Settings) oracle.Guarantees { return oracle.Guarantees{MaxRoundTrip: ttl} }
+			}
+			base := fixture.Default(t, tested.Name, c.faults)
 			base.Workload.Spread = 0 // the promises hold only for these settings
 			// A paused holder without a deadline cannot help overlapping the next one, which is only a limitation.
 			base.Strict = c.lock.endless && c.faults == "pause"
-			cp := search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: fixture.Count(100, 40), Subject: subject}
+			cp := search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: fixture.Count(100, 40), Subject: tested}
 			if c.broken != "" {
 				cp.StopAfter = 20             // the first may break something else
 				cp.Seeds = max(cp.Seeds, 400) // the rarest shows in about one seed of 25
@@ -116,6 +120,7 @@ func TestPromisesFencedOnlyAllowsOverlap(t *testing.T) {
 	base := fixture.Default(t, "early-takeover", "pause")
 	tested := fixture.Subject(t, base)
 	tested.Promises = func(subject.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
+	tested.Guarantees = nil
 	s := campaign(t, search.Campaign{Subject: tested, Base: base, First: 1, Seeds: 20, Workers: 2})
 	overlap := property(t, s, verdict.MutualExclusion)
 	if s.Failed > 0 || overlap.Verdict != verdict.Violation || !overlap.Informational {

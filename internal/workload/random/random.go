@@ -114,9 +114,10 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	s = s.WithVariant(subject)
 	featured, _ := s.WithFeatures(subject) // ValidateFor has reported any error
 	o := &orchestrator{generator: generator{
-		scenario: s,
-		promises: s.Promises(featured),
-		external: world.External(featured),
+		scenario:   s,
+		promises:   s.Promises(featured),
+		guarantees: s.Guarantees(featured),
+		external:   world.External(featured),
 	}}
 	o.sharesServer = rn.shared != nil
 	spec := executor.RunSpec{Subject: subject, Scenario: s, Cold: true, Log: world.LogOutline, Play: o.play}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
@@ -133,7 +134,7 @@ func TestLostWritesAreRecorded(t *testing.T) {
 		t.Errorf("writes were lost at %v", at)
 	}
 	s.Plan = append(s.Plan, fault.Fault{Effect: fault.StaleRead, Target: fault.Store, Trigger: fault.Trigger{Start: 8 * time.Second}, Duration: time.Second, Amount: 1})
-	if p, _ := simulated(t, s).Verdict.Property(verdict.Recovery); !strings.HasPrefix(p.Detail, "cannot be checked") {
+	if p, _ := simulated(t, s).Verdict.Property(oracle.Recovery); !strings.HasPrefix(p.Detail, "cannot be checked") {
 		t.Errorf("with stale reads, recovery is %v: %s", p.Verdict, p.Detail)
 	}
 }

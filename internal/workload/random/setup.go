@@ -91,11 +91,6 @@ func CheckSetup(
 			return err
 		}
 	}
-	// If the lock seems never to renew, the reason may be that its adapter does not report the
-	// renewals.
-	if status(verdict.RenewalInterval) == verdict.Violation && !reportsRenewals(r.History) {
-		return c.unreportedRenewals(ctx)
-	}
 	return nil
 }
 
@@ -166,20 +161,6 @@ func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) erro
 		"a crashed holder is replaced after %s with a ttl of %s, and after %s with %s; "+
 		"pass the ttl to the library, or set it to the library's lease",
 		executor.ErrSetup, first.takeover.Round(time.Millisecond), ttl, second.takeover.Round(time.Millisecond), 2*ttl)
-}
-
-// unreportedRenewals returns a set-up error if a holder keeps its lease for several ttls in a
-// control run, and yet no renewal is reported. The lock must then be renewing the lease, and its
-// adapter fails to report the renewals.
-func (c controlRunner) unreportedRenewals(ctx context.Context) error {
-	ttl := c.scenario.TTL
-	hold := 3 * ttl
-	found, err := c.run(ctx, ttl, hold.D(), 0)
-	if err != nil || !found.held || found.renewed {
-		return err
-	}
-	return fmt.Errorf("%w: the lock promises renew_every and kept a lease of %s for %s, but reported no renewal; "+
-		`report renewals (Env.Observe, or "renewing" and "renewed"), or drop the promise`, executor.ErrSetup, ttl, hold)
 }
 
 // A control is the result of a control run.

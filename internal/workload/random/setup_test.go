@@ -114,23 +114,11 @@ func TestSetupCheckKeepsViolations(t *testing.T) {
 	}{
 		"lease of ten ttl": {expiring{lease: func(ttl time.Duration) time.Duration { return 10 * ttl }}, verdict.Progress},
 		"no expiry":        {expiring{lease: func(time.Duration) time.Duration { return time.Hour }}, verdict.Progress},
-		"no renewal":       {expiring{promises: history.Promises{RenewEvery: 400 * time.Millisecond}}, verdict.RenewalInterval},
 	} {
 		if s, err := c.lock.campaign(t, "crash", 10); err != nil || property(t, s, c.broken).Verdict != verdict.Violation {
 			t.Errorf("%s: error %v, want a violation of %s", name, err, c.broken)
 		}
 	}
-}
-
-type nopObserver struct{}
-
-func (nopObserver) RenewInvoked(subject.Lease)               {}
-func (nopObserver) RenewReturned(subject.Lease, error, bool) {}
-
-func TestSetupUnreportedRenewals(t *testing.T) {
-	subject := adapted(plain{}.subject(history.Promises{RenewEvery: 4 * time.Second}), func(env *subject.Env) { env.Observe = nopObserver{} })
-	_, err := random.Run(t.Context(), subject, fixture.Default(t, subject.Name, "none"))
-	wantSetupError(t, err, "reported no renewal")
 }
 
 // refusingStore refuses all writes.

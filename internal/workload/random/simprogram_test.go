@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/program"
@@ -25,7 +27,8 @@ import (
 // expiring is a simulated program whose lock is one key that expires and is never renewed. It speaks
 // the subject protocol, but needs no compiler. The zero value is correct.
 type expiring struct {
-	promises history.Promises
+	promises   history.Promises
+	guarantees oracle.Guarantees
 	// declares is the kind of lease that the lock declares. The default is a fixed lease.
 	declares history.LeaseKind
 	// lease returns the expiry of the key. nil: the ttl.
@@ -73,7 +76,7 @@ func (e expiring) newCampaign(t *testing.T, faults string, seeds int) search.Cam
 			env.Monotonic = n.Local
 			return program.Start(env, &expiringClient{expiring: e, node: n, key: &key, settings: env.Settings}, nil).Locker(), nil
 		},
-	}}
+	}, Guarantees: func(subject.Settings) oracle.Guarantees { return e.guarantees }}
 	// The harness must treat the lock as it does a program, whose requests it cannot see. A subject that
 	// says so from the start is refused by the simulator, so this one says it as a feature of each run.
 	external := subject
@@ -205,9 +208,9 @@ func TestProgramVerdicts(t *testing.T) {
 		"expired on waking":      {expiring{expiredOnly: true}, "pause,clock-rate", ""},
 		"killed before waking":   {expiring{expiredOnly: true}, "pause,crash", ""},
 		"not expired on waking":  {expiring{expiredOnly: true, monotonic: true}, "suspend", verdict.MutualExclusion},
-		"prompt hand-off":        {expiring{promises: promises{HandOff: 110 * time.Millisecond}}, "pause,crash", ""},
-		"slow hand-off":          {expiring{poll: 2 * time.Second, promises: promises{HandOff: 110 * time.Millisecond}}, "none", verdict.HandOff},
-		"unfair":                 {expiring{promises: promises{Fairness: history.Fairness{FairAfter: 200 * time.Millisecond}}}, "none", verdict.Fairness},
+		"prompt hand-off":        {expiring{guarantees: oracle.Guarantees{HandOff: 110 * time.Millisecond}}, "pause,crash", ""},
+		"slow hand-off":          {expiring{poll: 2 * time.Second, guarantees: oracle.Guarantees{HandOff: 110 * time.Millisecond}}, "none", oracle.HandOff},
+		"unfair":                 {expiring{guarantees: oracle.Guarantees{FairAfter: 200 * time.Millisecond}}, "none", oracle.Fairness},
 		"local mutex":            {expiring{localMutex: true, promises: promises{RenewalOff: true}}, "none", ""},
 		"constant lease promise": {expiring{promises: promises{ShortestLease: 990 * time.Millisecond, NoRetake: true}}, "crash", ""},
 	} {
@@ -257,18 +260,16 @@ func TestFixedLeaseWithoutDeadline(t *testing.T) {
 }
 
 func TestProgramUncheckedPromises(t *testing.T) {
-	promises := history.Promises{GrantsFree: true, ShortestHold: time.Millisecond}
-	names := []string{verdict.NoSpuriousRefusal, verdict.LeaseKept}
-	for _, promises.Holders = range []int{1, 2} {
-		s, err := expiring{promises: promises}.campaign(t, "none", 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range names {
-			if p := property(t, s, name); p.Verdict != verdict.NotApplicable || !p.Promised() {
-				t.Errorf("%d holders: %s is %s: %s", promises.Holders, name, p.Verdict, p.Detail)
-			}
-		}
+	s, err := expiring{guarantees: oracle.Guarantees{GrantsFree: true}}.campaign(t, "none", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p := property(t, s, oracle.NoSpuriousRefusal); p.Verdict != verdict.NotApplicable || p.Unpromised {
+		t.Errorf("%s is %s: %s", p.Name, p.Verdict, p.Detail)
+	}
+	err = subjects.Subject{}.ValidateContract(history.Promises{ShortestHold: time.Millisecond})
+	if err == nil || !strings.Contains(err.Error(), "without a shortest_lease") {
+		t.Errorf("a shortest_hold alone: error %v", err)
 	}
 }
 
@@ -279,7 +280,7 @@ func TestProgramPromisesWithoutEvidence(t *testing.T) {
 	} {
 		cp := expiring{promises: promises}.newCampaign(t, "none", 1)
 		cp.Base.Workload.Abandon = 500
-		if p := property(t, campaign(t, cp), name); p.Verdict != verdict.NotApplicable || !p.Promised() {
+		if p := property(t, campaign(t, cp), name); p.Verdict != verdict.NotApplicable || p.Unpromised {
 			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/call"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -31,6 +32,8 @@ type generator struct {
 	// promises are the subject's promises. The workload makes some calls only if a promise allows
 	// them.
 	promises history.Promises
+	// guarantees are like promises, for the test oracle of the reference lock.
+	guarantees oracle.Guarantees
 	// external means that the subject is a program, or a library that connects to the server by
 	// itself.
 	external bool
@@ -276,7 +279,7 @@ func (w *worker) acquire(i int, o subject.Options) *call.Grant {
 		// write is still on its way to the store. A cancellation after a random time rarely comes at
 		// just that moment. So for such a lock, half of the cancellations come as soon as the acquire
 		// sends its write.
-		s.GiveUpAtWrite = w.promises.Withdraws > 0 && w.coin("give-up/at-write")
+		s.GiveUpAtWrite = w.guarantees.Withdraws > 0 && w.coin("give-up/at-write")
 	}
 	return w.do(s)
 }

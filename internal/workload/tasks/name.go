@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -94,7 +93,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		f = fault.Fault{Effect: fault.Crash}
 		step = Work
 	}
-	words := symptomtext.Describe(s.Kind)
+	words := s.Kind.Describe()
 	title = words.Title + ", without any fault"
 	if cause := f.Effect.Noun(); cause != "" {
 		if f.Impact() != fault.Skews {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/oracle"
 )
 
 // A builder reads the events of a history in order. It checks that each event is possible after the
@@ -21,10 +22,10 @@ type builder struct {
 	processes map[int]*process
 	// open has, for each client, the calls that are in progress.
 	open map[int][]*Call
-	// The field "active" has, for each client, the grants that have not ended by a release, a loss
+	// activeGrants has, for each client, the grants that have not ended by a release, a loss
 	// signal or a crash. An expired grant stays active, because its holder still awaits a loss
 	// signal.
-	active map[int][]*Grant
+	activeGrants map[int][]*Grant
 	// ongoing[OpStall] is true while a stall of the server lasts, and ongoing[OpDrain] during a
 	// drain.
 	ongoing map[history.Op]bool
@@ -39,9 +40,9 @@ type process struct {
 	// crashes is how often the client had crashed before the first event of the process. Any
 	// further crash ends the process.
 	crashes int
-	// "ended" is true if an acquire or a release had an unknown outcome. The process must not
+	// retired is true if an acquire or a release had an unknown outcome. The process must not
 	// acquire again after that.
-	ended bool
+	retired bool
 }
 
 // New validates h and returns its index. If h is malformed, New returns an error together with a
@@ -55,13 +56,17 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 		crashes: map[int][]int{},
 		closes:  map[int][]int{},
 	}
+	var err error
+	if x.Oracle, err = oracle.Decode(p.Oracle); err != nil {
+		return x, err
+	}
 	b := builder{
-		Index:     x,
-		params:    p,
-		processes: map[int]*process{},
-		open:      map[int][]*Call{},
-		active:    map[int][]*Grant{},
-		ongoing:   map[history.Op]bool{},
+		Index:        x,
+		params:       p,
+		processes:    map[int]*process{},
+		open:         map[int][]*Call{},
+		activeGrants: map[int][]*Grant{},
+		ongoing:      map[history.Op]bool{},
 	}
 	for i := range h {
 		e := &h[i]
@@ -150,7 +155,7 @@ func (b *builder) addOfProbe(i int, e *history.Event) error {
 	default:
 		// The calls that only probes make have no process number. So find the call to which this result
 		// belongs by its operation and lock.
-		b.end(i, e, func(k *Call) bool { return k.Op == e.Op && k.Lock == e.Lock })
+		b.endCalls(i, e, func(k *Call) bool { return k.Op == e.Op && k.Lock == e.Lock })
 	}
 	return nil
 }
@@ -240,7 +245,7 @@ func (b *builder) invoke(i int, e *history.Event, g *Grant) error {
 		}
 	}
 	switch {
-	case e.Op == history.OpAcquire && b.processes[e.Process].ended:
+	case e.Op == history.OpAcquire && b.processes[e.Process].retired:
 		return fmt.Errorf("process %d ended with an info; the client must continue as a new process", e.Process)
 	case e.Op == history.OpRelease && g.Release != &noCall:
 		return fmt.Errorf("grant %d was already released", g.ID)
@@ -299,10 +304,10 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 	return k
 }
 
-// The method "end" ends each open call k of e's client for which matches(k) is true. e is either
+// endCalls ends each open call k of e's client for which matches(k) is true. e is either
 // the result of those calls or a crash, which leaves them without a result. The method returns the
 // last call that it ended, or nil if there was none.
-func (b *builder) end(i int, e *history.Event, matches func(*Call) bool) (last *Call) {
+func (b *builder) endCalls(i int, e *history.Event, matches func(*Call) bool) (last *Call) {
 	for _, k := range b.open[e.Client] {
 		if matches(k) {
 			k.To = e.Time()
@@ -349,7 +354,7 @@ func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
 // complete handles an event that is the result of a call. It ends the call, and records what the
 // result means for the process or the grant.
 func (b *builder) complete(i int, e *history.Event, g *Grant) error {
-	k := b.end(i, e, func(k *Call) bool { return isOf(e, k) })
+	k := b.endCalls(i, e, func(k *Call) bool { return isOf(e, k) })
 	switch {
 	case k == nil:
 		return fmt.Errorf("process %d has no open %v", e.Process, e.Op)
@@ -364,7 +369,7 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 	sent := max(k.From, time.Duration(e.NotBefore))
 	switch {
 	case e.Phase == history.Info && acquiresOrReleases(e.Op):
-		b.processes[e.Process].ended = true
+		b.processes[e.Process].retired = true
 	case e.Op == history.OpAcquire && e.Phase == history.OK:
 		g = &Grant{
 			ID:        e.Grant,
@@ -475,7 +480,7 @@ func (b *builder) beginHold(i int, e *history.Event, g *Grant) *Hold {
 	}
 	g.Holds = append(g.Holds, h)
 	g.Lock.Holds = append(g.Lock.Holds, h)
-	b.active[g.Client] = append(b.active[g.Client], g)
+	b.activeGrants[g.Client] = append(b.activeGrants[g.Client], g)
 	return h
 }
 
@@ -491,15 +496,15 @@ func (b *builder) endHold(i int, e *history.Event, g *Grant) {
 	// After an expiry, the holder must still get a loss signal, unless its client crashes or is
 	// closed first. Keep g active, so that such a crash or close is recorded in g.
 	if e.Op != history.OpExpire {
-		b.active[g.Client] = slices.DeleteFunc(b.active[g.Client], func(o *Grant) bool { return o == g })
+		b.activeGrants[g.Client] = slices.DeleteFunc(b.activeGrants[g.Client], func(o *Grant) bool { return o == g })
 	}
 }
 
 // crash handles the crash of a client, which ends all of the client's calls, holds and processes.
 func (b *builder) crash(i int, e *history.Event) {
 	b.crashes[e.Client] = append(b.crashes[e.Client], i)
-	b.end(i, e, func(*Call) bool { return true })
-	for _, g := range slices.Clone(b.active[e.Client]) {
+	b.endCalls(i, e, func(*Call) bool { return true })
+	for _, g := range slices.Clone(b.activeGrants[e.Client]) {
 		g.Crash = e.Time()
 		b.endHold(i, e, g)
 	}
@@ -510,7 +515,7 @@ func (b *builder) crash(i int, e *history.Event) {
 func (b *builder) close(i int, e *history.Event) {
 	b.closes[e.Client] = append(b.closes[e.Client], i)
 	b.cancel(i, e, func(*Call) bool { return true })
-	for _, g := range b.active[e.Client] {
+	for _, g := range b.activeGrants[e.Client] {
 		if g.Expire != Never {
 			g.Closed = min(g.Closed, e.Time())
 		}

@@ -48,7 +48,7 @@ type Call struct {
 	// process is the history.Event.Process of the call, which identifies a sequence of calls that
 	// do not overlap. It is not a process of the operating system.
 	process int
-	// settled is the last time at which the call may take effect. Index.settle sets it for releases,
+	// settled is the last time at which the call may take effect. Index.settleCalls sets it for releases,
 	// and for the calls in Lock.Attempts that are in doubt. It is -1 if the call cannot have had an
 	// effect.
 	settled time.Duration
@@ -76,6 +76,16 @@ func (k *Call) Name() string { return callNames[k.Op] }
 
 // Waits reports whether k is a blocking acquire.
 func (k *Call) Waits() bool { return k.Op == history.OpAcquire && !k.Try }
+
+// Timed returns the part of k that has a time limit, which ends with the history at the latest. That is
+// the whole call, except that a blocking acquire may wait for as long as its caller wants. Its time counts
+// only from its cancellation, and the span begins at Never if there was none.
+func (k *Call) Timed() Span {
+	if k.Waits() && k.GiveUpEvent != k.Began {
+		return Span{k.Canceled, k.Finished}
+	}
+	return Span{k.From, k.Finished}
+}
 
 // Returned reports whether k has a result.
 func (k *Call) Returned() bool { return k.Result != &noResult }

@@ -30,7 +30,7 @@ func (x *Index) deriveExpiries(p *history.Params) {
 	for _, l := range x.Locks {
 		x.findDamage(l)
 		x.addRevivals(l, p, disturbances)
-		x.settle(l, p, disturbances)
+		x.settleCalls(l, p, disturbances)
 		for _, g := range l.Grants {
 			g.Expiry = min(Never, g.Extended+lease)
 			// Grant.Rank orders the grants by their tokens. Tampering may reset the tokens, so only
@@ -50,7 +50,7 @@ func (x *Index) deriveExpiries(p *history.Params) {
 }
 
 // addRevivals handles locks in which a delayed request of an acquire can take the lock again after
-// the acquire has returned (see history.Cleanup). For example, c0 sends a request that creates its
+// the acquire has returned (see oracle.Guarantees.RevivesReaders). For example, c0 sends a request that creates its
 // key in the store, and a fault delays the request. c0 sends it again, is granted the lock, and
 // releases it by deleting the key. Then the first request arrives, and creates the key once more.
 //
@@ -58,9 +58,9 @@ func (x *Index) deriveExpiries(p *history.Params) {
 // acquire that a fault may have disturbed, and adds the copy to l.Attempts as a call in doubt.
 func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.Interval) {
 	for _, k := range l.Acquires {
-		revives := p.Promises.RevivesWriters
+		revives := x.Oracle.RevivesWriters
 		if k.Mode == history.Shared {
-			revives = p.Promises.RevivesReaders
+			revives = x.Oracle.RevivesReaders
 		}
 		if !revives || !k.Returned() {
 			continue
@@ -79,17 +79,17 @@ func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.I
 	}
 }
 
-// The method "settle" sets Call.settled, the last time at which a call may take effect, for the
+// settleCalls sets Call.settled, the last time at which a call may take effect, for the
 // releases of l and for the calls in l.Attempts that are in doubt.
 //
 // For example, c0 sends an acquire and gets no reply. The request may still arrive and take the
 // lock, so the checker excuses a refusal of c1 soon afterwards. Without a bound, that one lost
 // reply would excuse every refusal for the rest of the run.
-func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interval) {
-	// The function "settled" returns when a call in doubt settles, if its client stopped waiting at
+func (x *Index) settleCalls(l *Lock, p *history.Params, disturbances []history.Interval) {
+	// settleTime returns when a call in doubt settles, if its client stopped waiting at
 	// the time "from". The call settles once the client has run undisturbed for one ttl after that
 	// time.
-	settled := func(client int, from time.Duration) time.Duration {
+	settleTime := func(client int, from time.Duration) time.Duration {
 		switch {
 		case p.TTL == 0:
 			// There is no ttl to wait for, so wait for the client's next grant. That grant shows that the
@@ -105,7 +105,7 @@ func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interv
 	}
 	for _, k := range l.Attempts {
 		if k.InDoubt() {
-			k.settled = settled(k.Client, max(x.abandonedAt(l, k), k.NotAfter()))
+			k.settled = settleTime(k.Client, max(x.abandonedAt(l, k), k.NotAfter()))
 		}
 	}
 	for _, g := range l.Grants {
@@ -114,7 +114,7 @@ func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interv
 		case k.Result.NotApplied:
 			k.settled = noCall.settled // the release had no effect, as if it had never been made
 		case k.InDoubt():
-			k.settled = cmp.Or(k.NotAfter(), settled(k.Client, x.abandonedAt(l, k)))
+			k.settled = cmp.Or(k.NotAfter(), settleTime(k.Client, x.abandonedAt(l, k)))
 		default:
 			k.settled = k.To
 		}
@@ -221,7 +221,7 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		orderGrants(own, p)
-		// "older" has the grants that the loop has passed, and that may be one lease with its current
+		// older has the grants that the loop has passed, and that may be one lease with its current
 		// grant.
 		var older []*Grant
 		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
@@ -304,7 +304,7 @@ func orderGrants(own []*Grant, p *history.Promises) {
 	lostEarly := func(g *Grant) bool {
 		return g.Refusal.To < g.Expiry || g.ReleaseFailedInStore(p) && g.Release.ReturnedAt() < g.Expiry
 	}
-	// The function "precedes" reports whether the grant "a" must be moved before the grant "b". The
+	// precedes reports whether the grant "a" must be moved before the grant "b". The
 	// sort below calls it only when "a" returned after "b".
 	precedes := func(a, b *Grant) bool {
 		switch {
@@ -334,8 +334,8 @@ func orderGrants(own []*Grant, p *history.Promises) {
 // tokensDiffer reports whether a and b have different tokens that can be used to order them.
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
-// The function "successor" returns the grant that may have come next after some grant of a client,
-// or nil if there is none. The argument "grants" has the client's later grants, as sorted by
+// successor returns the grant that may have come next after some grant of a client,
+// or nil if there is none. The grants parameter has the client's later grants, as sorted by
 // orderGrants.
 //
 // The result is normally grants[0]. But where acquires overlapped, their order may be a guess. The

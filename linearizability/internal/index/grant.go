@@ -133,6 +133,12 @@ func (g *Grant) LastHold() *Hold { return g.Holds[len(g.Holds)-1] }
 // GivenUp returns when the holder invoked the release of g or crashed, or Never if it did neither.
 func (g *Grant) GivenUp() time.Duration { return min(g.Release.From, g.Crash) }
 
+// HandsOffTo reports whether the lock passed from g to the next grant by a hand-off: the release of g
+// succeeded, and began while the next holder was waiting.
+func (g *Grant) HandsOffTo(next *Grant) bool {
+	return g.Mode.Excludes(next.Mode) && g.Release.Succeeded() && next.Acquire.Overlaps(g.Release.From, g.Release.From)
+}
+
 // CallsOf returns the calls on g that have one of the given operations.
 func (g *Grant) CallsOf(ops ...history.Op) []*Call {
 	return slices.DeleteFunc(slices.Clone(g.Calls), func(k *Call) bool { return !slices.Contains(ops, k.Op) })

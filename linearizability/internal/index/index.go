@@ -28,6 +28,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 )
 
 // An Index is a history, arranged for the rules of the checker.
@@ -47,6 +48,8 @@ type Index struct {
 	// ByName finds a lock by its name.
 	ByName map[string]*Lock
 
+	// Oracle has the guarantees of the reference lock, from the header. It is zero for any other lock.
+	Oracle oracle.Guarantees
 	// HasRequestCounts reports whether the history records, for at least one call, how many
 	// requests the call sent to the store.
 	HasRequestCounts bool
@@ -161,7 +164,7 @@ func (l *Lock) GrantsIn(from, to time.Duration) (lo, hi int) {
 // exclusive acquires of l that were sent after t. It returns the earliest time at which one of them
 // returned, or Never if there is none.
 //
-// If the parameter "unlimited" is true, only acquires that wait without a time limit count. A fair
+// If the parameter unlimited is true, only acquires that wait without a time limit count. A fair
 // lock does not let such an acquire overtake earlier waiters. So by the returned time, the clients
 // that were waiting at t have also left the queue.
 func (x *Index) WritersAfter(l *Lock, unlimited bool) func(time.Duration) time.Duration {

@@ -1,7 +1,6 @@
 package index
 
 import (
-	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -68,7 +67,9 @@ func (t *Tally) Count(why Exemption) bool {
 func (t *Tally) Evidence() verdict.Evidence {
 	e := verdict.Evidence{Checked: t[NotExempt]}
 	for why := NotExempt + 1; why < numExemptions; why++ {
-		verdictops.Exempt(&e, exemptionNames[why], t[why])
+		if t[why] > 0 {
+			e = e.Plus(verdict.Evidence{Exempted: map[string]int{exemptionNames[why]: t[why]}})
+		}
 	}
 	return e
 }

@@ -39,12 +39,11 @@ func DetailSuffix(detail string) string {
 	return ": " + detail
 }
 
-// CountNote returns a suffix for a message that describes only one of several violations. For
-// example, CountNote("first", 3) is " (the first of 3)". The suffix is empty if there is at most
-// one violation.
-func CountNote(which string, count int) string {
+// CountNote returns a suffix such as " (the first of 3)", for a message that describes only the first of
+// several violations. The suffix is empty if there is at most one.
+func CountNote(count int) string {
 	if count <= 1 {
 		return ""
 	}
-	return fmt.Sprintf(" (the %s of %d)", which, count)
+	return fmt.Sprintf(" (the first of %d)", count)
 }

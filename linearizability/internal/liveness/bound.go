@@ -18,18 +18,18 @@ import (
 )
 
 // statedBound returns how long a client may have to wait for a free lock after HealAt, or 0 if p states
-// no bound. The bound is LivenessTTLs times the ttl, and more if the round trips that the lock declares
+// no bound. The bound is LivenessTTLs times the ttl, and more if the round trips that the oracle allows
 // do not fit into that. If LivenessTTLs is 0 and the round trip to the store is known, the bound is the
 // time that a waiter needs to take over from a crashed holder. A probe has no stated bound, because its
 // lock may have been measured to take longer than the ttl.
-func statedBound(p *history.Params) time.Duration {
+func statedBound(p *timeline.Timeline) time.Duration {
 	switch {
 	case p.TTL == 0 || p.Kind.IsProbe():
 		return 0
 	case p.LivenessTTLs > 0:
-		return p.TTL*time.Duration(p.LivenessTTLs) + limits.SlowNetwork(p)
+		return p.TTL*time.Duration(p.LivenessTTLs) + p.Oracle.SlowNetwork(&p.Params)
 	case p.RoundTrip > 0:
-		return limits.Failover(p)
+		return limits.Failover(&p.Params)
 	}
 	return 0
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
 // The exact numbers matter: a bound that is too large would hide every stall.
@@ -21,7 +22,7 @@ func TestStatedBound(t *testing.T) {
 			history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, RoundTrip: 30 * time.Millisecond, PollEvery: time.Second},
 			10*time.Second + 200*time.Millisecond + 60*time.Millisecond + time.Second},
 	} {
-		if got := statedBound(&test.p); got != test.want {
+		if got := statedBound(&timeline.Timeline{Params: test.p}); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
 		}
 	}

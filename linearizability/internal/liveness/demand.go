@@ -102,11 +102,11 @@ func mayRetry(k *index.Call) bool {
 }
 
 // deathsInQueue returns, by lock and in order, the times at which clients crashed during an acquire.
-// It returns nil unless the lock declares DeadWaiters, which means that the ticket of a crashed waiter
+// It returns nil unless the oracle has DeadWaiters, which means that the ticket of a crashed waiter
 // stays in the queue for a while. Only a stated bound needs these times, because the liveness timeout
 // starts again after every crash.
 func deathsInQueue(p *timeline.Pass, bound time.Duration) map[string][]time.Duration {
-	if p.Promises.DeadWaiters == 0 || bound == 0 {
+	if p.Oracle.DeadWaiters == 0 || bound == 0 {
 		return nil
 	}
 	deaths := map[string][]time.Duration{}

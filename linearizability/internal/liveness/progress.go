@@ -19,8 +19,8 @@ import (
 var progressRules = []timeline.Rule{
 	{Property: verdict.Progress, Check: waiterGranted},
 	{Property: verdict.Progress, Check: workResumes},
-	{Property: verdict.NoSpuriousRefusal, Check: releaseFrees, StallProne: true},
-	{Property: verdict.HandOff, Check: waiterWakes},
+	{Property: verdict.Progress, Check: releaseFrees, StallProne: true},
+	{Property: verdict.Progress, Check: waiterWakes},
 }
 
 // waiterGranted checks that a client which keeps asking is granted a lock that nobody holds, once
@@ -30,9 +30,9 @@ var progressRules = []timeline.Rule{
 // The header of a random run may state a tighter limit for the time after its last fault; see
 // statedBound.
 func waiterGranted(p *timeline.Pass) {
-	bound := statedBound(&p.Params)
+	bound := statedBound(p.Timeline)
 	if bound == 0 && !p.Complete {
-		p.Result = verdict.Property{Verdict: verdict.NotApplicable, Detail: "ttl or liveness bound not given"}
+		p.Skip("ttl or liveness bound not given")
 		return
 	}
 	stuck := map[string]bool{}
@@ -53,7 +53,7 @@ func waiterGranted(p *timeline.Pass) {
 }
 
 // checkStuck reports a symptom, and returns true, if the demand d waited for a free lock for too long.
-// The argument "bound" is the result of statedBound.
+// The bound parameter is the result of statedBound.
 func checkStuck(p *timeline.Pass, d *demand, bound time.Duration) bool {
 	k := d.last
 	if bound > 0 && d.To-d.From <= min(bound, p.LivenessTimeout(limits.NoFault)) {
@@ -159,7 +159,7 @@ func workResumes(p *timeline.Pass) {
 	if !p.HasReplicas() {
 		return
 	}
-	// "last" is the start of the current idle time. The first idle time starts with the first event,
+	// last is the start of the current idle time. The first idle time starts with the first event,
 	// because no replica runs before that event.
 	last := time.Duration(0)
 	if len(p.Index.Events) > 0 {
@@ -169,9 +169,9 @@ func workResumes(p *timeline.Pass) {
 	// there is such an event, it is 0, or -1 if the history is empty.
 	lastWork := min(0, len(p.Index.Events)-1)
 
-	// The function "check" reports a symptom if the idle time from "last" to "next" was too long.
+	// checkIdle reports a symptom if the idle time from "last" to "next" was too long.
 	// After a fault, only the time since the end of that fault counts.
-	check := func(next time.Duration) {
+	checkIdle := func(next time.Duration) {
 		for _, at := range p.TimesToCheck(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {
 				if f.From <= at {
@@ -198,11 +198,11 @@ func workResumes(p *timeline.Pass) {
 	advances := worklog.Progress(p.Profile.Work)
 	for i, e := range p.Index.Events {
 		if advances(e) {
-			check(e.Time())
+			checkIdle(e.Time())
 			lastWork = i
 		}
 	}
-	check(p.End)
+	checkIdle(p.End)
 }
 
 // shouldWork returns the replica to name if none works at the given time. In a probe, that is
@@ -221,10 +221,6 @@ func shouldWork(p *timeline.Pass, at time.Duration) (client int) {
 // releaseFrees checks that a release frees the lock: a try that begins more than p.Release after a
 // release must not be refused. The try is not judged if another client has asked for the lock
 // since, or if a fault or a failed call may have left a lease in the store.
-//
-// This rule is about the release, which has to take effect soon even if its result proves nothing. The
-// promise GrantsFree, which is reported under the same property, is about the acquire: it must not
-// refuse a lock that is proven to be free, however the lock became so.
 func releaseFrees(p *timeline.Pass) {
 	if !p.Complete {
 		return
@@ -240,7 +236,7 @@ func releaseFrees(p *timeline.Pass) {
 		// Judge the try only if the lock must be free in the store: it was released, and no recent
 		// request can have failed. The try is exempt if another client has asked for the lock since the
 		// release, because that client may have the lock, or be ahead in the queue of a fair lock.
-		if released != cleanly || p.Exempts(contested(p, k, since), index.ExemptMayBeHeld) {
+		if released != cleanly || p.Exempts(hasCompetitor(p, k, since), index.ExemptMayBeHeld) {
 			continue
 		}
 		if p.Exceeds(since, k.From, p.Release) {
@@ -264,14 +260,14 @@ func quietBefore(p *timeline.Pass, try *index.Call) bool {
 	}
 	last := l.Grants[n-1]
 	released := last.Release.Succeeded() && last.Release.To < try.From-p.Release
-	from := last.Acquire.From - p.Expiry - p.Promises.DeadWaiters
+	from := last.Acquire.From - p.Expiry - p.Oracle.DeadWaiters
 	return released && last.Mode == history.Exclusive && !p.FaultDuring(from, try.To) && !p.Hindered(history.AllClients, from, try.To)
 }
 
-// The function "contested" reports whether the given try had a competitor: another acquire that was
+// hasCompetitor reports whether the given try had a competitor: another acquire that was
 // asking for the lock at some time in [from, try.To]. A competing try does not count if it had been
 // refused before the given try began, because it then has neither the lock nor a place in a queue.
-func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
+func hasCompetitor(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 	return slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		// In a random run, several threads of one client may compete with each other.
 		other := k.Client != try.Client || k != try && !p.IsProbe()
@@ -287,7 +283,7 @@ func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 // succeeds while c1 still waits, the lock was free. So the check starts from the successful tries.
 //
 // The limit follows from the measured hand-off. No multiple of the ttl can replace that, because a
-// waiter may poll at any interval. A lock can state a limit of its own with the promise HandOff.
+// waiter may poll at any interval.
 func waiterWakes(p *timeline.Pass) {
 	if !p.IsProbe() {
 		return

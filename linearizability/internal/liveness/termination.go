@@ -15,10 +15,10 @@ import (
 )
 
 var terminationRules = []timeline.Rule{
-	{Property: verdict.CallReturns, Check: callReturns, StallProne: true},
-	{Property: verdict.CallReturns, Check: callSucceeds, StallProne: true},
-	{Property: verdict.CallReturns, Check: ReplicaSucceeds},
-	{Property: verdict.CallReturns, Check: requestsEnd},
+	{Property: verdict.Termination, Check: callReturns, StallProne: true},
+	{Property: verdict.Termination, Check: callSucceeds, StallProne: true},
+	{Property: verdict.Termination, Check: ReplicaSucceeds},
+	{Property: verdict.Termination, Check: requestsEnd},
 }
 
 // callReturns checks that each call returns within the time limit p.CallLimit. If there were faults,
@@ -29,12 +29,7 @@ func callReturns(p *timeline.Pass) {
 		return
 	}
 	for _, k := range p.Calls {
-		open := index.Span{From: k.From, To: min(k.To, p.End)}
-		if k.Waits() {
-			// A blocking acquire may wait indefinitely, so its time counts only from its
-			// cancellation.
-			open.From = k.Canceled
-		}
+		open := k.Timed()
 		if open.From == index.Never {
 			continue
 		}
@@ -134,7 +129,7 @@ func loadExplainsError(p *timeline.Pass, k *index.Call) bool {
 	if p.IsProbe() || k.Result.Refused || timeline.ReadError(k.Result.Detail) == timeline.ServerError {
 		return false
 	}
-	return k.To-k.From > limits.RequestHeadroom(p.RequestTimeout) || k.Try && contested(p, k, k.From)
+	return k.To-k.From > limits.RequestHeadroom(p.RequestTimeout) || k.Try && hasCompetitor(p, k, k.From)
 }
 
 // disturbed reports whether a fault may explain an error of the call k. Even a fault that ended long
@@ -254,7 +249,7 @@ func mayReportHeldLock(p *timeline.Pass, exit *history.Event) bool {
 }
 
 // stallExplainsExit reports whether a stall may have made a replica's process exit with an error, by
-// making something time out, or by ending or endangering a lease. The argument "exit" is the position of
+// making something time out, or by ending or endangering a lease. The exit parameter is the position of
 // the event, and the last argument says whether the process has worked.
 func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 	e := &p.Index.Events[exit]

@@ -44,7 +44,7 @@ const (
 // If Conflict finds no conflict but could not check all holds, it returns ErrTooHard or ctx.Err().
 func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 	var undecided error
-	for _, window := range windows(withoutImpliedReports(holds)) {
+	for _, window := range splitIntoWindows(withoutImpliedReports(holds)) {
 		s := &search{ctx: ctx, model: m, left: windowSteps}
 		conflict, err := s.conflict(window)
 		if conflict != nil {
@@ -78,14 +78,14 @@ func withoutImpliedReports(holds []*Hold) []*Hold {
 	return kept
 }
 
-// The function "windows" divides the holds into windows, which are groups that porcupine can check
+// splitIntoWindows divides the holds into windows, which are groups that porcupine can check
 // separately. Each window has up to windowSize consecutive holds, called its chunk. It also has the
 // earlier holds that may still affect the chunk.
 //
 // A conflict in a window is also a conflict among all holds. Leaving out a hold only leaves the lock
 // free for longer, which cannot make a grant illegal. It could make a report look wrong, so a window
 // keeps the holds that may explain its reports.
-func windows(holds []*Hold) (all [][]*Hold) {
+func splitIntoWindows(holds []*Hold) (all [][]*Hold) {
 	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
 	chunks := slices.Collect(slices.Chunk(holds, windowSize))
 	// begins[i] is the earliest time at which the state of the lock matters to chunk i or to a later
@@ -106,7 +106,7 @@ func windows(holds []*Hold) (all [][]*Hold) {
 	// Carry the holds that still matter from each window into the next.
 	var earlier []*Hold
 	for i, chunk := range chunks {
-		earlier = lasting(earlier, begins[i])
+		earlier = relevantAt(earlier, begins[i])
 		all = append(all, slices.Concat(earlier, chunk))
 		earlier = all[i]
 	}
@@ -130,10 +130,10 @@ func byPosition(a, b *Hold) int {
 	return cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.Kind, b.Kind))
 }
 
-// The function "lasting" returns the holds that still matter at the time "until". These are the
+// relevantAt returns the holds that still matter at the time "until". These are the
 // holds that may still have the lock then, and the last writer that was granted the lock before
 // then. It never returns a report. Its input must be sorted by position.
-func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
+func relevantAt(holds []*Hold, until time.Duration) (kept []*Hold) {
 	// Find that last writer. It is kept even if it has ended, because later tokens must exceed its
 	// token.
 	var writer *Hold
@@ -202,8 +202,8 @@ func partition(holds []*Hold, kind HoldKind) (in, out []*Hold) {
 	return in, out
 }
 
-// The method shrink returns a minimal subset of the suspects that, together with the holds in the
-// argument "rest", is not linearizable. The latest hold of the subset comes first. The suspects must
+// shrink returns a minimal subset of the suspects that, together with the holds in
+// rest, is not linearizable. The latest hold of the subset comes first. The suspects must
 // be sorted by position.
 func (s *search) shrink(suspects, rest []*Hold) (needed []*Hold) {
 	for {
@@ -227,7 +227,7 @@ func (s *search) shrink(suspects, rest []*Hold) (needed []*Hold) {
 // ran out or the context is done.
 func (s *search) check(holds []*Hold) porcupine.CheckResult {
 	spec, ops := s.model.encode(holds)
-	spec, exhausted := s.limited(spec, len(ops))
+	spec, exhausted := s.withBudget(spec, len(ops))
 	switch linearizable := porcupine.CheckOperations(spec, withoutTies(ops)); {
 	case exhausted():
 		return porcupine.Unknown
@@ -272,7 +272,7 @@ func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 	return ops
 }
 
-// The method limited returns a copy of spec that charges each step to the budget of s. The copy is
+// withBudget returns a copy of spec that charges each step to the budget of s. The copy is
 // for one run of porcupine, with the given number of operations.
 //
 // The returned function reports true once that run has taken callSteps steps, the budget is spent,
@@ -281,7 +281,7 @@ func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 //
 // s.left needs no mutex, because porcupine calls a model from one goroutine and waits for that
 // goroutine.
-func (s *search) limited(spec porcupine.Model, operations int) (_ porcupine.Model, exhausted func() bool) {
+func (s *search) withBudget(spec porcupine.Model, operations int) (_ porcupine.Model, exhausted func() bool) {
 	// A step costs more in a large window, because at each step porcupine copies a bit set that
 	// grows with the number of operations.
 	cost := 1 + operations/(8*windowSize)
@@ -304,7 +304,7 @@ func (s *search) limited(spec porcupine.Model, operations int) (_ porcupine.Mode
 
 // Visualize writes porcupine's visualization as a self-contained HTML page. The page shows the
 // given conflict, which is a result of [Conflict], and the holds around it. If the conflict is
-// empty, the page shows the first holds. There must be at least one hold. The argument "end" is the
+// empty, the page shows the first holds. There must be at least one hold. The end parameter is the
 // time at which the run ended. Operations that go on after that time are cut off there.
 func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration) error {
 	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
@@ -315,7 +315,7 @@ func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration)
 		first = max(0, slices.Index(holds, conflict[0])-shownHolds/2)
 	}
 	shown := holds[first:min(len(holds), first+shownHolds)]
-	shown = slices.Concat(lasting(holds[:first], shown[0].position()), shown)
+	shown = slices.Concat(relevantAt(holds[:first], shown[0].position()), shown)
 	for _, h := range conflict {
 		if !slices.Contains(shown, h) {
 			shown = append(shown, h)
@@ -329,7 +329,7 @@ func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration)
 	spec.DescribeOperation = func(input, _ any) string { return input.(step).String() }
 	// Porcupine draws the orders that it has tried, so the check must be run again on the selected
 	// holds.
-	limited, _ := (&search{ctx: context.Background(), left: callSteps}).limited(spec, len(ops))
+	limited, _ := (&search{ctx: context.Background(), left: callSteps}).withBudget(spec, len(ops))
 	_, info := porcupine.CheckOperationsVerbose(limited, ops, 0)
 	return porcupine.Visualize(spec, info, w)
 }

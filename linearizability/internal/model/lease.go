@@ -28,7 +28,7 @@ type Lease struct {
 const (
 	// mayEnd marks the start of Hold.End. From then on, another hold may take the lock.
 	mayEnd = "may end"
-	// The verb "lapses" marks the start of Hold.Gap. A hold may have a gap if its release got no
+	// lapses marks the start of Hold.Gap. A hold may have a gap if its release got no
 	// reply. In the gap the hold cannot end: it is too late for the release to take effect, and too
 	// early for the lease to expire.
 	lapses = "is released by now or not at all"
@@ -54,7 +54,7 @@ const (
 	// endable means that the hold may have ended. It keeps the lock until another hold needs the
 	// lock.
 	endable
-	// "lapsed" means that the hold is in its Gap. Either its release took effect before the gap, or
+	// lapsed means that the hold is in its Gap. Either its release took effect before the gap, or
 	// the hold lasts at least until the end of the gap. The next steps may decide which. If another
 	// hold takes the lock, the release took effect. If a report names this hold's client, the model
 	// tries each explanation of that report. One of them is that the release had no effect, and in
@@ -62,7 +62,7 @@ const (
 	lapsed
 	// pending means that an indeterminate acquire may still take the lock.
 	pending
-	// "possible" means that an indeterminate acquire may have taken the lock earlier, but can no
+	// possible means that an indeterminate acquire may have taken the lock earlier, but can no
 	// longer take it. No report has shown that it did. Its client may have the lock all the same, so
 	// the acquire can still explain a later report.
 	possible
@@ -85,7 +85,7 @@ type leaseState struct {
 	issued  int // how many holds with a known token have been acquired
 }
 
-// The method "step" returns the states that can follow s after the step op, or nil if op is not
+// step returns the states that can follow s after the step op, or nil if op is not
 // allowed in s. Only a report can lead to more than one state. The map "earlier", from
 // earlierTokens, says for each hold how many holds with known tokens must be acquired before it.
 func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
@@ -133,7 +133,7 @@ func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 func (m Lease) acquire(s leaseState, h *Hold, as phase) []leaseState {
 	legal := true
 	if m.Tokens {
-		s.tokens, legal = s.tokens.after(h)
+		s.tokens, legal = s.tokens.afterAcquire(h)
 	}
 	if !legal || s.blocks(h) {
 		return nil

@@ -8,11 +8,11 @@ type tokenState struct {
 	writer   int    // the client of the latest writer
 }
 
-// The method "after" returns the state after h is acquired, and whether the token of h is allowed.
+// afterAcquire returns the state after h is acquired, and whether the token of h is allowed.
 //
 // A writer's token must be greater than all earlier tokens. A reader's token need only be greater
 // than the tokens of earlier writers, because readers do not exclude each other.
-func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
+func (t tokenState) afterAcquire(h *Hold) (next tokenState, legal bool) {
 	// floor is the token that h must exceed.
 	floor := t.greatest
 	if h.Shared {

@@ -12,16 +12,17 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/model"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// describeConflict returns the violation for a conflict on the lock l. The parameter "conflict" has
+// describeConflict returns the violation for a conflict on the lock l. The conflict parameter has
 // some of the holds that LeaseHolds made for l, with the latest first. Either each of them stands
 // for a grant, or each stands for a response that named a holder.
-func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *history.Params) verdict.Property {
+func describeConflict(p *timeline.Pass, l *index.Lock, conflict []*model.Hold) verdict.Symptom {
 	if conflict[0].Kind == model.Reported {
 		// LeaseHolds gives the hold of l.Attempts[i] the ID len(l.Grants)+i.
-		return x.wrongHolder(l, l.Attempts[conflict[0].ID-len(l.Grants)])
+		return wrongHolder(p, l, l.Attempts[conflict[0].ID-len(l.Grants)])
 	}
 	// Collect the events that the violation will show: the acquire of every grant in the conflict.
 	var events []int
@@ -39,29 +40,29 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	before := conflict[len(conflict)-1]
 	g := l.Grants[conflict[0].ID] // the grant that should not have been made
 	other := l.Grants[before.ID]  // the earliest grant that was in its way
-	property := verdict.Property{Verdict: verdict.Violation, Lock: l.Name, At: int64(g.Acquire.To), Events: events}
-	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
+	s := verdict.Symptom{Lock: l.Name, Client: g.Client, At: g.Acquire.To, Events: events}
+	s.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
 		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
 	// Check the same holds again, ignoring fencing tokens. If that finds no conflict, the order of
 	// the tokens is to blame, and the message says so. If this second check gives up, the violation
 	// is still reported, but the message names no cause.
-	withoutTokens, err := model.Conflict(x.pass.Context, model.Lease{}, conflict)
+	withoutTokens, err := model.Conflict(p.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:
-		property.Detail += ", and the responses about this grant contradict each other: " + contradiction(g)
+		s.Detail += ", and the responses about this grant contradict each other: " + contradiction(g)
 	case err == nil && withoutTokens == nil:
-		property.Detail += fmt.Sprintf(" with token %d, and c%d with token %d at %s (grant %d): no order allows both",
+		s.Detail += fmt.Sprintf(" with token %d, and c%d with token %d at %s (grant %d): no order allows both",
 			g.Token, other.Client, other.Token, index.Text(other.Acquire.To), other.ID)
 	case err == nil && len(conflict) == 2:
-		property.Detail += fmt.Sprintf(", but c%d still held it (grant %d): %s", other.Client, other.ID, whyStillHeld(other, p))
+		s.Detail += fmt.Sprintf(", but c%d still held it (grant %d): %s", other.Client, other.ID, whyStillHeld(other, &p.Params))
 		// Size is the overlap: for how long the other grant must have lasted after g was granted. A
 		// grant that never expires may have no end, so the count has a limit. That limit is the later
 		// of two times: the end of the run, and one ttl after the other grant was last extended.
-		property.Size = int64(max(0, min(before.End.From, max(x.End, other.Extended+p.TTL))-g.Acquire.To))
+		s.Size = max(0, min(before.End.From, max(p.End, other.Extended+p.TTL))-g.Acquire.To)
 	default:
-		property.Detail += fmt.Sprintf(", which contradicts the responses about %s", humanize.Counted(len(conflict)-1, "other grant"))
+		s.Detail += fmt.Sprintf(", which contradicts the responses about %s", humanize.Counted(len(conflict)-1, "other grant"))
 	}
-	return property
+	return s
 }
 
 // whyStillHeld returns a clause for a message, which says why g cannot yet have ended when a
@@ -109,13 +110,13 @@ func contradiction(g *index.Grant) string {
 
 // wrongHolder returns the violation for t, a refused acquire or an inspect whose response names a
 // client that cannot have held l during the call.
-func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
-	property := verdict.Property{Verdict: verdict.Violation, Lock: l.Name, At: int64(t.To)}
-	property.Detail = fmt.Sprintf("c%d was told between %s and %s that c%d holds %s, but c%d cannot have held it then",
+func wrongHolder(p *timeline.Pass, l *index.Lock, t *index.Call) verdict.Symptom {
+	s := verdict.Symptom{Lock: l.Name, Client: t.Client, At: t.To}
+	s.Detail = fmt.Sprintf("c%d was told between %s and %s that c%d holds %s, but c%d cannot have held it then",
 		t.Client, index.Text(t.From), index.Text(t.To), t.Holder(), l.Name, t.Holder())
 	events := []int{t.Began, t.Ended}
 	// Add to the events the last grant that the named client had received when t returned, and the
-	// release of that grant. The variable "last" is the event at which that grant was made, or -1.
+	// release of that grant. last is the event at which that grant was made, or -1.
 	last := -1
 	for _, g := range slices.Backward(l.Grants) {
 		if g.Client != t.Holder() || g.Acquire.To > t.To {
@@ -125,7 +126,7 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 		events = append(events, g.Acquire.Ended)
 		if g.Release.Began >= 0 {
 			events = append(events, g.Release.Began)
-			property.Detail += fmt.Sprintf(": it released grant %d at %s", g.ID, index.Text(g.Release.From))
+			s.Detail += fmt.Sprintf(": it released grant %d at %s", g.ID, index.Text(g.Release.From))
 		}
 		break
 	}
@@ -138,6 +139,6 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 			break
 		}
 	}
-	property.Events = index.SortedUnique(events)
-	return property
+	s.Events = index.SortedUnique(events)
+	return s
 }

@@ -27,8 +27,7 @@ func TestStoppedCheckDoesNotBlameTokens(t *testing.T) {
 		t.Fatalf("the conflict is %v: %v", conflict, err)
 	}
 	stop()
-	x := &checker{Index: events, pass: pass, tally: &pass.Tally}
-	if got := x.describeConflict(events.Locks[0], conflict, &p).Detail; !strings.HasSuffix(got, "about 1 other grant") {
+	if got := describeConflict(pass, events.Locks[0], conflict).Detail; !strings.HasSuffix(got, "about 1 other grant") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -6,18 +6,17 @@ package promises
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// The type "stored" is one value of a lock's data, with the event in which a holder read or wrote
+// A storedValue is one value of a lock's data, with the event in which a holder read or wrote
 // the value.
-type stored struct {
+type storedValue struct {
 	value int64
 	at    int // the index of the event
 }
@@ -25,11 +24,11 @@ type stored struct {
 // A dataUse is what the holder of one grant did with the data of its lock.
 type dataUse struct {
 	// The value that the holder read, or nil if the holder did not read the data.
-	found *stored
-	// The field "changes" has the values that the holder may have left in the store, oldest first. A
+	found *storedValue
+	// changes has the values that the holder may have left in the store, oldest first. A
 	// lock does not store a new value at once, but sends it with a later write, such as a renewal.
 	// So it may be unknown which of these values have reached the store.
-	changes []stored
+	changes []storedValue
 	// Whether changes[0] was definitely stored, and so has replaced all earlier values.
 	sure bool
 }
@@ -39,10 +38,10 @@ type dataUse struct {
 //
 // For example, c0 changes the data to 1, renews its lease, changes the data to 2, and crashes. The
 // next holder may read 1 or 2, but no older value.
-func (x *checker) dataKept(_ *history.Params) verdict.Property {
+func dataKept(p *timeline.Pass) {
 	reads := 0
-	uses := x.dataUses()
-	for _, l := range x.Locks {
+	uses := dataUses(p)
+	for _, l := range p.Index.Locks {
 		// Put the grants in the order in which they held the lock, which is the order of their
 		// tokens. Tampering may reset the tokens, so sort first by epoch, the time between two
 		// tamperings. Grants without tokens stay in the order in which their acquires returned.
@@ -53,12 +52,12 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 		// Keep a list of the values that the data may have now. An empty list means that the value
 		// is unknown. That is so at the start and after tampering, until a holder reads the data or
 		// definitely stores a value.
-		var possible []stored
+		var possible []storedValue
 		epoch := 0
 		for _, g := range grants {
 			use := uses[g.ID]
-			if x.DamagedDuring(l.Name, g.Sent, g.Acquire.To) {
-				x.tally.Count(index.ExemptTampered)
+			if p.Index.DamagedDuring(l.Name, g.Sent, g.Acquire.To) {
+				p.Tally.Count(index.ExemptTampered)
 				possible = possible[:0]
 				continue
 			}
@@ -71,14 +70,12 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 			if use.found != nil {
 				reads++
 				if len(possible) > 0 {
-					x.tally.Count(index.NotExempt)
+					p.Tally.Count(index.NotExempt)
 				}
-				if len(possible) > 0 && !slices.ContainsFunc(possible, func(s stored) bool {
+				if len(possible) > 0 && !slices.ContainsFunc(possible, func(s storedValue) bool {
 					return s.value == use.found.value
 				}) {
-					if v := x.dataViolation(use, possible[0]); !x.excuse(v) {
-						return v
-					}
+					reportWrongData(p, use, possible[0])
 				}
 				possible = append(possible[:0], *use.found)
 			}
@@ -93,21 +90,15 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 			}
 		}
 	}
-	if reads == 0 {
-		return notApplicable("no holder read the data of its lock")
-	}
-	return verdict.Property{
-		Verdict: verdict.OK,
-		Detail:  fmt.Sprintf("%s found the data that was stored before", humanize.Counted(reads, "holder")),
-	}
+	p.Held("%s found the data that was stored before", humanize.Counted(reads, "holder"))
 }
 
 // dataUses returns, by grant ID, what each holder did with the data of its lock. A grant has an
 // entry if its holder read or changed the data, or released the lock successfully.
-func (x *checker) dataUses() map[int64]*dataUse {
+func dataUses(p *timeline.Pass) map[int64]*dataUse {
 	uses := map[int64]*dataUse{}
-	for i := range x.Events {
-		e := &x.Events[i]
+	for i := range p.Index.Events {
+		e := &p.Index.Events[i]
 		released := e.Op == history.OpRelease && e.Phase == history.OK
 		if e.Op == history.OpLoad || e.Op == history.OpStore || released {
 			uses[e.Grant] = cmp.Or(uses[e.Grant], new(dataUse))
@@ -122,7 +113,7 @@ func (x *checker) dataUses() map[int64]*dataUse {
 func (u *dataUse) add(i int, e *history.Event) {
 	switch {
 	case e.Op == history.OpLoad:
-		u.found = &stored{e.Value, i}
+		u.found = &storedValue{e.Value, i}
 	case e.Op == history.OpRelease:
 		// A successful release stores the holder's last change, which replaces the earlier changes.
 		if n := len(u.changes); n > 0 {
@@ -132,27 +123,23 @@ func (u *dataUse) add(i int, e *history.Event) {
 	case e.Phase == history.Invoke:
 		// The holder has passed a new value to the lock, which may store it at any time from now
 		// on.
-		u.changes = append(u.changes, stored{e.Value, i})
+		u.changes = append(u.changes, storedValue{e.Value, i})
 	default:
 		// The lock has confirmed that it stored this value, which replaces the earlier changes.
-		if n := slices.IndexFunc(u.changes, func(s stored) bool { return s.value == e.Value }); n >= 0 {
+		if n := slices.IndexFunc(u.changes, func(s storedValue) bool { return s.value == e.Value }); n >= 0 {
 			u.changes = u.changes[n:]
 			u.sure = true
 		}
 	}
 }
 
-// dataViolation returns the violation for a holder that read an impossible value, use.found. The
-// argument "last" is the latest value that the data is known to have had.
-func (x *checker) dataViolation(use *dataUse, last stored) verdict.Property {
-	e := &x.Events[use.found.at]
-	before := &x.Events[last.at]
-	return verdict.Property{
-		Verdict: verdict.Violation,
-		Lock:    e.Lock,
-		At:      e.At,
-		Events:  index.SortedUnique([]int{last.at, use.found.at}),
-		Detail: fmt.Sprintf("c%d found %d in the data of %s at %s (grant %d), but it was %d since c%d had the lock (grant %d)",
-			e.Client, e.Value, e.Lock, index.Text(e.Time()), e.Grant, last.value, before.Client, before.Grant),
-	}
+// reportWrongData reports that a holder read an impossible value, use.found. The parameter last is the
+// latest value that the data is known to have had.
+func reportWrongData(p *timeline.Pass, use *dataUse, last storedValue) {
+	e := &p.Index.Events[use.found.at]
+	before := &p.Index.Events[last.at]
+	p.Violate(e.Lock, e.Time(), 0, []int{last.at, use.found.at},
+		"c%d found %d in the data of %s at %s (grant %d), but it was %d since c%d had the lock (grant %d)",
+		e.Client, e.Value, e.Lock, index.Text(e.Time()), e.Grant, last.value, before.Client, before.Grant)
+	excuse(p, &p.Symptoms[len(p.Symptoms)-1], e.Time())
 }

@@ -26,72 +26,75 @@ import (
 // but its lease must keep others out until the promised ShortestLease is over.
 //
 // For a semaphore, the only check is that the unexpired leases never outnumber the permits.
-func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
-	if why := whyUncheckable(p); why != "" {
-		return notApplicable(why)
+func lockLinearizability(p *timeline.Pass) {
+	// The check needs a promise that some response could contradict.
+	if promised := &p.Promises; promised.ShortestLease == 0 && !promised.Tokens && promised.Release != history.ReleaseProvesHeld {
+		p.Skip("cannot be checked without a shortest_lease or tokens")
+		return
 	}
-	result := verdict.Property{Verdict: verdict.OK}
 	answers := 0
-	for _, l := range x.Locks {
+	for _, l := range p.Index.Locks {
 		answers += len(l.Grants) + len(l.Attempts)
-		// First check that the unexpired leases never outnumber the permits. Two grants to one client
-		// may overlap, because a client that acquires a lock that it already holds may be given its
-		// existing lease again. They must not overlap if the lock promises NoRetake, which rules out
-		// such a second grant.
-		result = worse(result, x.checkLeases(l, &p.Promises))
-		if p.Promises.Holders > 1 {
-			continue
+		// First check that the unexpired leases never outnumber the permits. Then check all responses,
+		// with their tokens and the holders that they name, which explains a violation better.
+		s := checkLeases(p, l)
+		if p.Permits() == 1 {
+			if responses := checkResponses(p, l); s == nil || responses != nil && responses.Violates() {
+				s = responses
+			}
 		}
-		// Then check all responses, with their tokens and the holders that they name.
-		responses := x.checkResponses(l, p)
-		if responses.Verdict == verdict.Violation {
-			return responses
+		if s != nil {
+			p.Symptoms = append(p.Symptoms, *s)
 		}
-		result = worse(result, responses)
 	}
-	result.Detail = cmp.Or(result.Detail, "the responses to "+humanize.Counted(answers, "acquire")+" are linearizable")
-	return result
+	p.Held("the responses to %s are linearizable", humanize.Counted(answers, "acquire"))
 }
 
-// checkLeases checks that the unexpired leases of l never outnumber its permits. If an overlap has an
-// excuse, checkLeases leaves out the first lease of that overlap, and checks the others again.
-func (x *checker) checkLeases(l *index.Lock, p *history.Promises) verdict.Property {
-	leases := x.unexpiredLeases(l, p)
-	result := x.checkOverlap(l, leases, !p.NoRetake)
-	tally := *x.tally
-	for result.Verdict == verdict.Violation {
-		result.Detail = "by the promised leases, " + result.Detail
-		if !x.excuse(result) {
+// checkLeases returns a symptom if the unexpired leases of l outnumber its permits, and otherwise nil. If an
+// overlap has an excuse, checkLeases reports it, leaves out its first lease, and checks the others again.
+//
+// Two grants to one client may overlap, because a client that acquires a lock that it already holds may be
+// given its existing lease again. They must not if the lock promises NoRetake.
+func checkLeases(p *timeline.Pass, l *index.Lock) *verdict.Symptom {
+	leases := unexpiredLeases(p, l)
+	s := p.FindOverlap(l, leases, !p.Promises.NoRetake)
+	tally := p.Tally
+	for s != nil && !s.Undecided {
+		s.Detail = "by the promised leases, " + s.Detail
+		if !excuse(p, s, s.At) {
 			break
 		}
-		leases = slices.DeleteFunc(leases, func(h *index.Hold) bool { return h.Began == result.Events[0] })
-		result = x.checkOverlap(l, leases, !p.NoRetake)
+		p.Symptoms = append(p.Symptoms, *s)
+		leases = slices.DeleteFunc(leases, func(h *index.Hold) bool { return h.Began == s.Events[0] })
+		s = p.FindOverlap(l, leases, !p.Promises.NoRetake)
 	}
-	*x.tally = tally // count each case only once
-	return result
+	p.Tally = tally // count each case only once
+	return s
 }
 
-// checkResponses checks that the responses about l, which must have one permit, are linearizable. If a
-// conflict has an excuse, checkResponses leaves out one of its holds, and checks the others again.
-func (x *checker) checkResponses(l *index.Lock, p *history.Params) verdict.Property {
-	m, holds := LeaseHolds(x.pass, l)
+// checkResponses returns a symptom unless the responses about l, which must have one permit, are
+// linearizable. If a conflict has an excuse, checkResponses reports it, leaves out one of its holds, and
+// checks the others again.
+func checkResponses(p *timeline.Pass, l *index.Lock) *verdict.Symptom {
+	m, holds := LeaseHolds(p, l)
 	for {
-		conflict, err := model.Conflict(x.pass.Context, m, holds)
+		conflict, err := model.Conflict(p.Context, m, holds)
 		switch {
 		case err != nil:
-			return undecided(l, err)
+			return timeline.Undecided(l, err)
 		case conflict == nil:
-			return verdict.Property{Verdict: verdict.OK}
+			return nil
 		}
-		v := x.describeConflict(l, conflict, p)
-		shown := v
+		s := describeConflict(p, l, conflict)
+		failed := s.At
 		if len(conflict) == 1 {
-			// v is dated at the grant, but the responses about one grant conflict only with the last of them.
-			shown.At = x.Events[slices.Max(v.Events)].At
+			// s is dated at the grant, but the responses about one grant conflict only with the last of them.
+			failed = p.Index.Events[slices.Max(s.Events)].Time()
 		}
-		if !x.excuse(shown) {
-			return v
+		if !excuse(p, &s, failed) {
+			return &s
 		}
+		p.Symptoms = append(p.Symptoms, s)
 		// Leave out the earliest hold. If it is a grant, also leave out the responses that may have named
 		// its client because of that grant. They would otherwise seem wrong.
 		earliest := *conflict[len(conflict)-1]
@@ -103,24 +106,6 @@ func (x *checker) checkResponses(l *index.Lock, p *history.Params) verdict.Prope
 	}
 }
 
-// whyUncheckable returns the reason why lock-linearizability cannot be checked with the promises in
-// p, or "" if it can be. The check needs a promise that some response could contradict.
-// ShortestLease is such a promise for any lock. For a lock with one permit, Tokens and
-// history.ReleaseProvesHeld are too.
-func whyUncheckable(p *history.Params) string {
-	switch promised := &p.Promises; {
-	case promised.ShortestLease > 0:
-	case promised.Holders > 1:
-		return "not promised: a permit may expire at any time"
-	case promised.Tokens, promised.Release == history.ReleaseProvesHeld:
-	case promised.Release == history.ReleaseProvesGone && p.TTL > 0:
-		return "cannot be checked without a shortest_lease or tokens"
-	default:
-		return "not promised: no shortest lease, no tokens, and a release proves nothing"
-	}
-	return ""
-}
-
 // unexpiredLeases returns the intervals in which the grants of l certainly kept other clients out.
 // Each is a copy of a grant's first hold, with the end moved to the earliest time at which the
 // lease can have ended in the store. It also tallies the grants whose end is uncertain.
@@ -129,17 +114,17 @@ func whyUncheckable(p *history.Params) string {
 // lock, and acquires it again without releasing it. LeaseHolds lets the first grant end as soon as
 // the second acquire was sent, so a grant to c1 during that call would look legal. But c0 has had
 // the lock throughout, so the interval returned here continues through that call.
-func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*index.Hold) {
+func unexpiredLeases(p *timeline.Pass, l *index.Lock) (leases []*index.Hold) {
 	for _, g := range l.Grants {
 		h := g.Holds[0]
-		end, _ := possibleEnds(g, p)
-		if p.Holders > 1 {
+		end, _ := possibleEnds(g, &p.Promises)
+		if p.Permits() > 1 {
 			// possibleEnds may take a successful release as proof that the lease lasted until then. For a
 			// semaphore, do not rely on that. Favor the lock, and count a permit as taken only until it
 			// may have expired.
 			end.From = min(end.From, g.Expiry)
 		}
-		x.countDoubt(g, end.From, p)
+		countDoubt(p, g, end.From)
 		// The client may have acquired the lock again while it held g. If it did so in shared mode, it
 		// may have turned from a writer into a reader. So make up to two intervals. In the first, the
 		// client certainly had the lock in the mode of g.
@@ -160,23 +145,23 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 }
 
 // countDoubt tallies g as exempt if the history leaves open when g ended, and tallies nothing
-// otherwise. The argument "end" is the earliest time at which g may have ended.
-func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promises) {
-	// The variable "released" is true if the release leaves no doubt: it succeeded, or none was made
+// otherwise. The end parameter is the earliest time at which g may have ended.
+func countDoubt(p *timeline.Pass, g *index.Grant, end time.Duration) {
+	// released is true if the release leaves no doubt: it succeeded, or none was made
 	// (PhaseInvalid).
 	released := g.Release.Succeeded() || g.Release.Phase() == history.PhaseInvalid
 	switch {
 	case g.Doubt != index.NotExempt:
-		x.tally.Count(g.Doubt)
-	case g.Release.Phase() == history.Fail && !g.ReleaseFailedInStore(p), max(end, g.Expiry) <= g.Acquire.To:
+		p.Tally.Count(g.Doubt)
+	case g.Release.Phase() == history.Fail && !g.ReleaseFailedInStore(&p.Promises), max(end, g.Expiry) <= g.Acquire.To:
 		// The lease may have expired at an unknown time. In the first condition, the release failed,
 		// but so late that the lease may have been over by the holder's clock. In the second, the lease
 		// may have expired even before the acquire returned.
-		x.tally.Count(index.ExemptMayHaveExpired)
+		p.Tally.Count(index.ExemptMayHaveExpired)
 	case !released:
 		// The release is in doubt, or it failed. Even a failed release may have ended the grant:
 		// its first request may have taken effect, and only a retry of that request failed.
-		x.tally.Count(index.ExemptUnknownOutcome)
+		p.Tally.Count(index.ExemptUnknownOutcome)
 	}
 }
 
@@ -276,8 +261,8 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 //   - A model.Indeterminate hold stands for an acquire in doubt that may explain such a response.
 //     The acquire may or may not have taken effect.
 //
-// The parameter "asking" has, for each client, the intervals in which the client had an acquire in
-// progress. The parameter "certain" has the intervals in which it certainly had the lock.
+// The asking parameter has, for each client, the intervals in which the client had an acquire in
+// progress. The parameter certain has the intervals in which it certainly had the lock.
 func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
 	// For each client, the end of the last model.Reported hold that names the client.
 	last := map[int]time.Duration{}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -26,7 +27,6 @@ import (
 var exclusionRules = []timeline.Rule{
 	{Property: verdict.MutualExclusion, Check: MutualExclusion},
 	{Property: verdict.TokenOrder, Check: tokensRise},
-	{Property: verdict.ValidAnswers, Check: noStaleRenewal},
 	{Property: verdict.MutualExclusion, Check: noOverwrite},
 	{Property: verdict.MutualExclusion, Check: workArrivesInOrder},
 	{Property: verdict.MutualExclusion, Check: jobRunsOnce},
@@ -77,6 +77,13 @@ func MutualExclusion(p *timeline.Pass) {
 	}
 	for i := range p.Symptoms {
 		p.Symptoms[i].Count = count
+	}
+	switch grants := humanize.Counted(len(p.Index.Grants), "grant"); {
+	case p.HasReplicas():
+	case p.Permits() == 1:
+		p.Held("no overlap in %s", grants)
+	default:
+		p.Held("never more than %d holders in %s", p.Permits(), grants)
 	}
 }
 
@@ -474,41 +481,6 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s.Detail = fmt.Sprintf("c%d still worked %s after c%d had taken over",
 		stale.Client, workTime(stale.To-successor.From), successor.Client)
 	return s
-}
-
-// noStaleRenewal checks that a renewal fails if another client has taken the lock over before the
-// renewal began. For example, the lease of c0 expires, c1 is granted the lock, and c0 then renews.
-// If the renewal succeeded, c0 would believe that it had held the lock all along. A success is
-// allowed only if c0 may have got the lock back; see mayHaveRegained.
-func noStaleRenewal(p *timeline.Pass) {
-	for _, g := range p.Index.Grants {
-		h := g.Holds[0]
-		for _, k := range g.CallsOf(history.OpRenew, history.OpExtend) {
-			rival := p.Takeover(h, h.From, k.From)
-			if !k.Succeeded() || rival == nil || mayHaveRegained(p, h, k.To) {
-				continue
-			}
-			s := verdict.Symptom{
-				Kind: verdict.StaleRenewal, Note: "renews a lease that has ended",
-				Lock: h.Lock, Client: h.Client, At: k.To,
-			}
-			p.Report(s, []int{h.Began, rival.Began, k.Ended},
-				"renewed its lease of %s at %s (grant %d), though c%d had been granted the lock at %s (grant %d)",
-				h.Lock, index.Text(k.To), g.ID, rival.Client, index.Text(rival.From), rival.Grant.ID)
-			break
-		}
-	}
-}
-
-// mayHaveRegained reports whether the lock's record may, by the given time, again show the client
-// of h as the holder.
-func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
-	g := h.Grant
-	// The client may have acquired or reentered the lock in the meantime.
-	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil
-	// A change of the record from outside may have put an older record back.
-	restored := slices.ContainsFunc(g.Lock.Edited, func(edit time.Duration) bool { return h.From <= edit && edit <= at })
-	return p.Exempts(retaken, index.ExemptOwnLease) || p.Exempts(restored, index.ExemptTampered)
 }
 
 // workArrivesInOrder checks applications whose units of work are requests to a server. It looks for

@@ -4,6 +4,7 @@ package safety
 // time, a replica must stop working when its lease ends, and no loss is signaled after a release.
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -16,28 +17,27 @@ import (
 )
 
 var notificationRules = []timeline.Rule{
-	{Property: verdict.LossNotice, Check: lossSignaled},
+	{Property: verdict.LossNotification, Check: lossNoticed, Promise: verdict.LateNotice},
+	{Property: verdict.LossNotification, Check: validAnswers, Promise: verdict.WrongValidity},
+	{Property: verdict.LossNotification, Check: lossSignaled},
+	{Property: verdict.LossNotification, Check: noStaleRenewal},
+	{Property: verdict.LossNotification, Check: noLossAfterRelease},
 	{Property: verdict.MutualExclusion, Check: workEndsWithLease},
-	{Property: verdict.LeaseKept, Check: noLossAfterRelease},
 }
 
 // lossSignaled checks that a holder gets the loss signal in time, if the lock has such a signal.
 // The history does not show when a lease ends at the server, so the proof of a loss is that another
 // client, the rival, was granted the lock.
 func lossSignaled(p *timeline.Pass) {
-	promised := p.Promises.LossNotice && p.NoticeSlack > 0
-	if !p.Profile.LossSignal && !promised || p.HasReplicas() {
+	if !p.Profile.LossSignal || p.HasReplicas() {
 		return
 	}
 	for _, h := range p.AllHolds() {
-		silent := silentUntil(p, h)
-		if promised {
-			checkPromisedNotice(p, h, silent)
-		}
 		// A holder that has asked for a lease that runs out needs no signal to know that.
-		if !p.Profile.LossSignal || unrenewed(p, h) {
+		if unrenewed(p, h) {
 			continue
 		}
+		silent := silentUntil(p, h)
 		for _, rival := range h.Later() {
 			if rival.From >= silent {
 				break
@@ -149,36 +149,67 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	}
 }
 
-// checkPromisedNotice checks the tighter limit of a lock that promises LossNotice. The holder of h,
-// which had no loss signal until the time "silent", must get one within p.NoticeSlack of a takeover.
-// For a lease that expires by its holder's clock, package promises counts from that expiry instead.
-func checkPromisedNotice(p *timeline.Pass, h *index.Hold, silent time.Duration) {
-	g := h.Grant
-	rival := p.Takeover(h, h.From, g.GivenUp())
-	// If tampering allowed the takeover, the holder cannot know of that until it next renews its lease.
-	if rival == nil || g.Expire != index.Never || p.Exempts(g.Tampered <= rival.From, index.ExemptTampered) {
+// lossNoticed checks the tighter limit of a lock that promises LossNotice: a holder gets the loss signal
+// within NoticeSlack of the loss. Time in which the holder is paused does not count:
+//
+//	loss        notice due
+//	  |-NoticeSlack-|                       the holder is running
+//	  |---[ paused ]----------|             the holder is paused in between
+func lossNoticed(p *timeline.Pass) {
+	switch {
+	case !p.Promises.LossNotice || p.HasReplicas():
+		return
+	case p.NoticeSlack == 0:
+		p.Skip("notice_slack not given")
 		return
 	}
-	// Use the pauses of the header, which allow for timers that are late after a suspend.
-	var pauses []index.Span
-	for _, i := range p.Paused {
-		if i.Client == h.Client {
-			pauses = append(pauses, index.Span{From: i.From, To: i.To})
+	for _, h := range p.AllHolds() {
+		g := h.Grant
+		loss, rival := provenLoss(p, h)
+		if loss == index.Never {
+			continue
 		}
+		// If the holder has released the lock before a notice was due, for example, nothing was tested.
+		silent, early := silentUntil(p, h), index.ExemptCutShort
+		if silent == g.Lost {
+			early = index.NotExempt
+		}
+		due, missed := p.Misses(h.Client, loss, silent, p.NoticeSlack, early)
+		if !missed {
+			continue
+		}
+		told := "was never told of its loss"
+		if g.Lost != index.Never {
+			told = fmt.Sprintf("was told of its loss at %s, %s late", index.Text(g.Lost), index.Text(g.Lost-due))
+		}
+		why := "its lease ended at " + index.Text(loss) + " by its own clock"
+		events := []int{g.Acquire.Ended, h.Ended}
+		if rival != nil {
+			why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", rival.Client, index.Text(loss), rival.Grant.ID)
+			events = append(events, h.Began, rival.Began)
+		}
+		s := verdict.Symptom{Lock: h.Lock, Client: h.Client, At: due, Size: silent - due}
+		p.Report(s, events, "held %s (grant %d) and %s: %s, notice was due by %s", h.Lock, g.ID, told, why, index.Text(due))
 	}
-	switch waited := silent - rival.From; {
-	case p.Exempts(waited <= p.NoticeSlack && silent != g.Lost, index.ExemptCutShort):
-	case waited <= p.NoticeSlack:
-		p.Tally.Count(index.NotExempt)
-	case p.Exempts(p.Running(rival.From, silent, pauses...) <= p.NoticeSlack+p.Index.TimerSlack, index.ExemptStalled):
-	default:
-		p.Tally.Count(index.NotExempt)
-		due := p.Index.Deadline(h.Client, rival.From, p.NoticeSlack)
-		s := verdict.Symptom{Kind: verdict.LossNotice, Note: "violates " + verdict.LossNotice, Lock: h.Lock, Client: h.Client, At: due}
-		p.Report(s, []int{h.Began, h.Ended, rival.Began},
-			"had no loss signal %s after c%d acquired the lock at %s (grant %d): notice was due by %s",
-			index.Text(waited), rival.Client, index.Text(rival.From), rival.Grant.ID, index.Text(due))
+	p.Held("losses reported in time: %d", p.Tally[index.NotExempt]+p.Tally[index.ExemptStalled])
+}
+
+// provenLoss returns the time from which the holder of h is owed a loss signal, or Never. That is when its
+// lease expired by its own clock. If it never did, it is when a rival took the lock over.
+func provenLoss(p *timeline.Pass, h *index.Hold) (at time.Duration, rival *index.Hold) {
+	g := h.Grant
+	if g.Expire != index.Never {
+		if h != g.LastHold() || g.GivenUp() <= g.Expire {
+			return index.Never, nil
+		}
+		return g.Expire, nil
 	}
+	rival = p.Takeover(h, h.From, g.GivenUp())
+	// If tampering allowed the takeover, the holder cannot know of that until it next renews its lease.
+	if rival == nil || p.Exempts(g.Tampered <= rival.From, index.ExemptTampered) {
+		return index.Never, nil
+	}
+	return rival.From, rival
 }
 
 // workEndsWithLease checks that no replica works after its lease has ended. Such work is wrong

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -17,12 +18,13 @@ import (
 )
 
 var retentionRules = []timeline.Rule{
-	{Property: verdict.LeaseKept, Check: leaseRetained, StallProne: true},
-	{Property: verdict.LeaseKept, Check: leaseAsDeclared, StallProne: true},
-	{Property: verdict.LeaseKept, Check: leaderLeaseAsDeclared},
-	{Property: verdict.LeaseKept, Check: leaseIsPermanent},
-	{Property: verdict.LeaseKept, Check: leaseEndsWithConnection},
-	{Property: verdict.Recovery, Check: grantReplicated, StallProne: true},
+	{Property: verdict.LeaseRetention, Check: holdAsPromised, Promise: verdict.EarlyLoss},
+	{Property: verdict.LeaseRetention, Check: leaseRetained, StallProne: true},
+	{Property: verdict.LeaseRetention, Check: leaseAsDeclared, StallProne: true},
+	{Property: verdict.LeaseRetention, Check: leaderLeaseAsDeclared},
+	{Property: verdict.LeaseRetention, Check: leaseIsPermanent},
+	{Property: verdict.LeaseRetention, Check: leaseEndsWithConnection},
+	{Property: verdict.Replicated, Check: grantReplicated, StallProne: true},
 }
 
 // leaseRetained checks that a lease is valid when it is granted, and is not lost without a reason.
@@ -95,7 +97,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	// the answer is no. The loss is dated to the start of the query, which is before the fault that
 	// caused it.
 	faults := faultsOf(p, h, at+p.RequestTimeout)
-	// The function "explains" reports whether f is a good reason for the loss. Every fault is, except
+	// explains reports whether f is a good reason for the loss. Every fault is, except
 	// for two kinds that a lock should survive: a wrong clock at the client, and a network fault that
 	// is brief enough to leave time for a renewal.
 	explains := func(f timeline.Fault) bool {
@@ -147,6 +149,103 @@ func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.F
 	return slices.DeleteFunc(slices.Clone(p.Faults), func(f timeline.Fault) bool {
 		return !f.Hits(h.Client) || !p.WithRecovery(f).Overlaps(h.Acquire.From, until)
 	})
+}
+
+// holdAsPromised checks that no lease is reported lost, by a loss signal or a failed renewal, while it
+// should still be valid. The store promises to keep a lease for ShortestLease, and the holder
+// promises to trust it for ShortestHold. So the lease should be valid for the shorter of these
+// times. That time counts from the last extension, which is the moment at which the holder sent its
+// last successful acquire or renewal.
+//
+//	extension
+//	    |======= promised to be valid =======|
+//	                 ^ reported lost: wrong
+//
+// A report is exempt if something else may really have ended the lease; see lossExemption.
+func holdAsPromised(p *timeline.Pass) {
+	valid := index.OrForever(min(p.Promises.ShortestHold, p.Promises.ShortestLease))
+	switch {
+	case p.Promises.ShortestHold == 0:
+		return
+	case valid == 0:
+		p.Skip("shortest_hold cannot be checked without a shortest_lease")
+		return
+	}
+	for _, g := range p.Index.Grants {
+		p.Tally.Count(checkEarlyLosses(p, g, valid))
+	}
+	p.Held("no valid lease was reported lost in %s", humanize.Counted(len(p.Index.Grants), "grant"))
+}
+
+// checkEarlyLosses records a violation each time that g was reported lost too early, unless the report
+// has an exemption. "valid" is how long the lease must last after its last extension. checkEarlyLosses
+// returns the last exemption that it found, or NotExempt.
+func checkEarlyLosses(p *timeline.Pass, g *index.Grant, valid time.Duration) (excuse index.Exemption) {
+	for _, l := range g.Losses {
+		e := &p.Index.Events[l.Event]
+		end := l.Extended + valid
+		if e.Time() >= end {
+			continue
+		}
+		if why := lossExemption(p, g, l, e.Time()); why != index.NotExempt {
+			excuse = why
+			continue
+		}
+		events := []int{g.Acquire.Ended, l.Event}
+		what := "reported lost"
+		if e.Op == history.OpRenew {
+			what = "refused a renewal"
+		}
+		if g.Renewal.Ended < l.Event {
+			events = append(events, g.Renewal.Ended)
+		}
+		p.Violate(e.Lock, e.Time(), end-e.Time(), events,
+			"c%d's lease of %s (grant %d) was %s at %s although nobody else had acquired the lock: "+
+				"extended at %s, it was valid until at least %s",
+			g.Client, e.Lock, g.ID, what, index.Text(e.Time()), index.Text(l.Extended), index.Text(end))
+	}
+	return excuse
+}
+
+// lossExemption looks for something that may really have ended the lease of g before the loss was
+// reported, at the given time. It returns the matching exemption, or NotExempt if there is none. It
+// does not judge whether the lock was right to end the lease; other properties do that.
+func lossExemption(p *timeline.Pass, g *index.Grant, loss index.Loss, at time.Duration) index.Exemption {
+	l := g.Lock
+	switch {
+	case l.NextTamper(g.Sent) <= at:
+		return index.ExemptTampered
+	case min(g.Expiry, g.Retaken) <= at:
+		// The promised lease was not over yet, and there was no tampering. So g.Expiry, like g.Retaken,
+		// can be this early only because of another call of the same client. Such a call may have ended
+		// the lease. For example, c0 acquires the lock twice, and the store treats both grants as one
+		// lease. When c0 releases the first grant, the second is lost too.
+		return index.ExemptOwnLease
+	}
+	// The store may have replaced g with a grant that cannot share the lock with g. Look at the
+	// grants whose acquire returned between the last extension of g and the report of the loss.
+	for _, other := range l.Grants[l.GrantsBefore(loss.Extended):l.GrantsBefore(at+1)] {
+		// The other grant cannot have replaced g if the store made it before g. That order counts as
+		// certain only if the other grant has a lower token, and its acquire also returned earlier.
+		lower := p.Promises.Tokens && other.Token != 0 && other.Token < g.Token
+		earlier := lower && other.Acquire.To < g.Acquire.To
+		if other != g && !earlier && g.Mode.Excludes(other.Mode) {
+			return index.ExemptMayBeHeld
+		}
+	}
+	// An acquire in doubt may have replaced g, if it can have taken effect since the last
+	// extension.
+	for _, t := range l.Attempts {
+		if t.Revived {
+			// A revived attempt cannot have replaced g. Its delayed request can only write its own
+			// client's key to the store again, and leaves the lease of g as it is.
+			continue
+		}
+		if t.InDoubt() && t.From <= at && t.AppliedBy() >= loss.Extended {
+			return index.ExemptUnknownOutcome
+		}
+	}
+	return index.NotExempt
 }
 
 // leaseAsDeclared checks that a fixed or renewed lease lasts as long as the lock declares. It looks

@@ -6,6 +6,7 @@
 //   - job.go: a job that is done only once, such as a migration, is not repeated.
 //   - tokens.go: fencing tokens rise.
 //   - notification.go: a holder that has lost the lock learns of the loss in time.
+//   - answers.go: a lease that has ended does not claim to be valid.
 //   - retention.go: a holder does not lose the lock without a reason.
 //
 // Begin with [MutualExclusion]. Each check is a function that takes a [timeline.Pass], called p in
@@ -13,21 +14,9 @@
 // chance for a check to fail. Pass.Exceeds, Pass.Exempts and Pass.Tally count the cases, so that a
 // verdict can say how much was tested. Time limits such as p.Period are those of [limits.Timing].
 //
-// The comments use these terms:
-//
-//   - A hold ([index.Hold]) is a time in which a client considers itself the holder of a lock.
-//   - A symptom is one way in which a history breaks a rule. A symptom is a violation, unless it is
-//     graded as a warning (a needless wait or loss) or as a limitation (a failure that the declared
-//     kind of lock cannot prevent).
-//   - A lock has a deadline if it tells the holder when its lease ends, and a loss signal if it
-//     notifies the holder that the lease has been lost.
-//   - A reentry is an acquire by a caller that already holds the lock.
-//   - An excuse is a reason why even a correct lock may let a hold overlap other holds, such as a
-//     server fault. The code stores an excuse as the time from which it applies.
-//   - A server fault is one in which the server breaks its own guarantees: it loses a write, its
-//     clock jumps, or the lock's record is changed from outside.
-//   - A replica is one instance of an unmodified application. Its calls of the lock are not visible,
-//     so it counts as the holder while it produces units of work, such as lines of output.
+// The glossary (docs/reference/glossary.md) and the packages index and timeline define most terms. A lock
+// has a deadline if it tells the holder when its lease ends, and a loss signal if it notifies the holder
+// that the lease has been lost. A reentry is an acquire by a caller that already holds the lock.
 package safety
 
 import (

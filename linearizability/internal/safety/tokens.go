@@ -58,14 +58,13 @@ func tokensRise(p *timeline.Pass) {
 // summarizeTokens sets the result that token-order has if there is no symptom. It also adds an
 // undecided symptom if the lock promises tokens, but none of its grants has one.
 func summarizeTokens(p *timeline.Pass) {
+	if !p.Promises.Tokens {
+		return
+	}
 	grants := p.Index.Grants
 	unknown := p.Tally[index.ExemptNotMeasured] // the number of grants without a token
-	p.Result.Verdict = verdict.OK
-	p.Result.Detail = "tokens increased over " + humanize.Counted(len(grants)-unknown, "grant")
+	p.Held("tokens increased over %s", humanize.Counted(len(grants)-unknown, "grant"))
 	switch {
-	case !p.Promises.Tokens:
-		p.Result.Verdict = verdict.NotApplicable
-		p.Result.Detail = "not promised: grants carry no tokens"
 	case unknown > 0 && unknown == len(grants):
 		p.Symptoms = append(p.Symptoms, verdict.Symptom{
 			Kind: verdict.TokenOrder, Undecided: true, Note: "no token", Lock: grants[0].Lock.Name, Client: grants[0].Client,
@@ -120,7 +119,7 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 	// The loop below visits each grant g in that order, and keeps these variables up to date.
 	var latest *index.Grant // of the grants with a smaller token than g, the last to be requested
 	var writer *index.Grant // of the writers visited so far, the one with the greatest token
-	var rivals []fenced     // of the holds visited so far, those that may still cause a contradiction
+	var rivals []fencedHold // of the holds visited so far, those that may still cause a contradiction
 	equal := 0              // the index of the first grant that has the same token as g
 	for i, g := range grants {
 		for ; grants[equal].Token < g.Token; equal++ {
@@ -135,7 +134,7 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 		// The holds of a semaphore may overlap, so they show no order. Nor does a hold whose lease had
 		// already ended when it was granted.
 		if p.Permits() == 1 && !g.Holds[0].ExpiredWhenGranted() {
-			rivals = slices.DeleteFunc(rivals, func(o fenced) bool { return o.Token < g.Token && o.over < begins[i] })
+			rivals = slices.DeleteFunc(rivals, func(o fencedHold) bool { return o.Token < g.Token && o.over < begins[i] })
 			h := newFenced(p, g)
 			// If both kinds of evidence give a symptom, prefer a StaleToken, because it shows the harm: a
 			// resource would accept a stale holder.
@@ -154,26 +153,26 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 	return found
 }
 
-// The type "fenced" is the part of a hold in which the holder used the token of its grant.
-type fenced struct {
+// A fencedHold is the part of a hold in which the holder used the token of its grant.
+type fencedHold struct {
 	*index.Hold
 	// over is the earliest time at which the lease may have ended without a bug in the lock.
 	over time.Duration
 }
 
 // newFenced returns the hold in which the holder of g used g.Token.
-func newFenced(p *timeline.Pass, g *index.Grant) fenced {
+func newFenced(p *timeline.Pass, g *index.Grant) fencedHold {
 	// A reentry may take a new lease, but reports no token for it. So the token is known to be right
 	// only for the part of the hold before such a reentry.
 	h := splitAtReentry(p, g.Holds[0])[0]
-	return fenced{h, max(h.Acquire.From, ExcusedEnd(p)(h))}
+	return fencedHold{h, max(h.Acquire.From, ExcusedEnd(p)(h))}
 }
 
 // againstHolds returns a symptom if h and one of the rivals contradict their tokens (see
 // contradicts), and otherwise nil. The rivals must be holds whose tokens are no greater than that
 // of h.
-func againstHolds(p *timeline.Pass, h fenced, rivals []fenced) *verdict.Symptom {
-	i := slices.IndexFunc(rivals, func(o fenced) bool { return contradicts(p, o, h) })
+func againstHolds(p *timeline.Pass, h fencedHold, rivals []fencedHold) *verdict.Symptom {
+	i := slices.IndexFunc(rivals, func(o fencedHold) bool { return contradicts(p, o, h) })
 	if i < 0 {
 		return nil
 	}
@@ -202,7 +201,7 @@ func againstHolds(p *timeline.Pass, h fenced, rivals []fenced) *verdict.Symptom 
 // that the hold "higher" must have come first, or that two clients had the same token. The token of
 // "lower" must be no greater than that of "higher". If the holds overlap without an excuse, neither
 // can have come first, and MutualExclusion reports them instead.
-func contradicts(p *timeline.Pass, lower, higher fenced) bool {
+func contradicts(p *timeline.Pass, lower, higher fencedHold) bool {
 	sameClient := lower.Client == higher.Client
 	inOrder := lower.over <= higher.From
 	reversed := higher.over <= lower.From

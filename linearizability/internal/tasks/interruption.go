@@ -299,15 +299,15 @@ func redeliveries(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task) (caus
 // maximum matching in a bipartite graph.
 func countPairs(causes [][]cause) (pairs int) {
 	owner := map[cause]int{} // the attempt to which each cause has been given
-	// "give" finds a cause for an attempt. If all are taken, it asks their owners to find another.
-	var give func(attempt int, tried map[cause]bool) bool
-	give = func(attempt int, tried map[cause]bool) bool {
+	// assignCause finds a cause for an attempt. If all are taken, it asks their owners to find another.
+	var assignCause func(attempt int, tried map[cause]bool) bool
+	assignCause = func(attempt int, tried map[cause]bool) bool {
 		for _, c := range causes[attempt] {
 			if tried[c] {
 				continue
 			}
 			tried[c] = true
-			if previous, taken := owner[c]; !taken || give(previous, tried) {
+			if previous, taken := owner[c]; !taken || assignCause(previous, tried) {
 				owner[c] = attempt
 				return true
 			}
@@ -315,7 +315,7 @@ func countPairs(causes [][]cause) (pairs int) {
 		return false
 	}
 	for attempt := range causes {
-		if give(attempt, map[cause]bool{}) {
+		if assignCause(attempt, map[cause]bool{}) {
 			pairs++
 		}
 	}

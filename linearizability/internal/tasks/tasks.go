@@ -18,8 +18,6 @@
 //     fault that a probe injects.
 //   - A queue declares its delivery. With at-least-once delivery it may repeat a task that a fault
 //     interrupts, and with at-most-once delivery it may drop that task.
-//   - A symptom is one way in which a history breaks a rule. A symptom is a violation, unless it is
-//     graded as a limitation: a failure that the declared kind of queue cannot prevent.
 package tasks
 
 import (
@@ -40,8 +38,8 @@ import (
 // each property is NotApplicable until the caller has applied the [Rules].
 func Properties() []verdict.Property {
 	return []verdict.Property{
-		{Name: verdict.RunsOnce, Class: verdict.Safety, Verdict: verdict.NotApplicable},
-		{Name: verdict.Progress, Class: verdict.Liveness, Verdict: verdict.NotApplicable},
+		{Name: verdict.RunsOnce, Class: verdict.Safety, Basis: verdict.Rule},
+		{Name: verdict.Progress, Class: verdict.Liveness, Basis: verdict.Rule},
 	}
 }
 

@@ -308,10 +308,10 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	if all, known := p.interruptions[client]; known {
 		return all
 	}
-	// The variable "gaps" lists the client's pauses and network faults. They make an interruption
+	// gaps lists the client's pauses and network faults. They make an interruption
 	// only if they add up to p.Brief within one ttl, because less than that leaves time to renew.
 	gaps := p.Pauses(client)
-	// The variable "outages" lists the long stalls of the host, the stalls of the server, and the
+	// outages lists the long stalls of the host, the stalls of the server, and the
 	// faults that take the server down. Each of them is an interruption by itself, and may cost the
 	// lease from its first instant.
 	outages := slices.Concat(p.LongStalls(), p.ServerStalls)

@@ -122,7 +122,7 @@ func (t *Timeline) howBegan(h *index.Hold) string {
 // "cases" counts the acquires that were in progress while the lock was full. The result "excess"
 // counts those that were granted while it was full.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hold) (cases, excess int) {
-	// The array "all" has the holds of all clients together, and "own" has the same holds by
+	// all has the holds of all clients together, and own has the same holds by
 	// client. Both are indexed by history.Mode.
 	all := [2]index.IntervalSet{}
 	own := [2]index.ClientIntervals{{}, {}}
@@ -151,8 +151,8 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		// All shared holds together take one permit.
 		return count(history.Exclusive)+min(1, count(history.Shared)) >= m.Permits
 	}
-	// The function "count" adds a case if an acquire that lasted for [from, to) found no permit.
-	count := func(client int, mode history.Mode, from, to time.Duration) {
+	// countCase adds a case if an acquire that lasted for [from, to) found no permit.
+	countCase := func(client int, mode history.Mode, from, to time.Duration) {
 		// With one permit, the acquire found no permit if a conflicting hold overlaps any part of the
 		// call. That test would be wrong for a semaphore, because it would add up holds that follow
 		// each other as if they were concurrent. So for a semaphore, examine only the first and the
@@ -163,15 +163,41 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		}
 	}
 	for _, g := range lock.Grants {
-		count(g.Client, g.Mode, g.Acquire.From, g.Acquire.To)
+		countCase(g.Client, g.Mode, g.Acquire.From, g.Acquire.To)
 		if full(g.Client, g.Mode, g.Acquire.To, g.Acquire.To) {
 			excess++
 		}
 	}
 	for _, k := range lock.Attempts {
 		if k.Op == history.OpAcquire && !k.Revived {
-			count(k.Client, k.Mode, k.From, k.Finished)
+			countCase(k.Client, k.Mode, k.From, k.Finished)
 		}
 	}
 	return cases, excess
+}
+
+// FindOverlap returns a symptom if the given holds of l need more permits than the lock has, and
+// otherwise nil. If threadsShare is set, the holds of one client can share a permit. Each acquire that
+// was in progress while no permit was free is tallied as a case. FindOverlap sorts the holds in place.
+func (p *Pass) FindOverlap(l *index.Lock, holds []*index.Hold, threadsShare bool) *verdict.Symptom {
+	slices.SortStableFunc(holds, func(a, b *index.Hold) int { return cmp.Compare(a.From, b.From) })
+	m := model.Lock{Permits: p.Permits(), ThreadsShare: threadsShare}
+	cases, _ := p.Contention(m, l, holds)
+	p.Tally[index.NotExempt] += cases
+	conflict, err := p.Conflict(m, holds, OwnEnd)
+	switch {
+	case err != nil:
+		return Undecided(l, err)
+	case conflict == nil:
+		return nil
+	}
+	return new(p.Overlap(conflict))
+}
+
+// Undecided returns the symptom for a search for a legal order on l that has ended with an error, because
+// it took too long or was canceled.
+func Undecided(l *index.Lock, err error) *verdict.Symptom {
+	return &verdict.Symptom{
+		Undecided: true, Lock: l.Name, Events: []int{l.Acquires[0].Began}, Detail: fmt.Sprintf("%s: undecided: %v", l.Name, err),
+	}
 }

@@ -1,7 +1,7 @@
 // Package timeline presents a history in the terms of docs/reference/checker.md: holds, calls,
 // faults and stalls. It answers the questions that several rules share, such as from when a lease
 // may have expired without any bug in the lock. The rules themselves are in the packages safety,
-// liveness, tasks and promises.
+// liveness, tasks, promises and oraclerules.
 //
 // A [Timeline] has the facts of one history. A [Pass] adds the assumptions under which a [Rule] is
 // applied to those facts, and collects the symptoms that the rule reports. Begin with these three
@@ -41,6 +41,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -52,6 +53,8 @@ type Timeline struct {
 	history.Params
 	// Timing has the time limits that follow from the ttl and from the measurements of the lock.
 	limits.Timing
+	// Oracle has the guarantees of the reference lock. The field hides Params.Oracle, their encoded form.
+	Oracle oracle.Guarantees
 	// Index has the events, arranged as calls, grants and holds.
 	Index *index.Index
 	// Holds has the holds of each lock, in the order of Index.Locks. For an application it has a
@@ -95,7 +98,7 @@ type Timeline struct {
 // New returns the timeline of an indexed history. The timeline's End is always set, and its Profile
 // is never nil. A random run gets a profile that is derived from its header and its events.
 func New(x *index.Index, p history.Params) *Timeline {
-	t := &Timeline{Params: p, Index: x, Complete: p.Profile != nil && p.TTL > 0 && !p.UnrecordedFaults}
+	t := &Timeline{Params: p, Oracle: x.Oracle, Index: x, Complete: p.Profile != nil && p.TTL > 0 && !p.UnrecordedFaults}
 	t.End = x.End
 	t.RequestTimeout = cmp.Or(p.RequestTimeout, limits.DefaultRequestTimeout(p.TTL))
 	if !t.IsProbe() {
@@ -203,22 +206,6 @@ func (t *Timeline) readWork() {
 	}
 }
 
-// WithStalls returns a copy of t whose Index knows the recorded stalls of the host. Index.Deadline,
-// which computes when a time limit ends, then does not count the time in which the host stalled.
-// WithStalls has to build a new index, because package linearizability leaves the stalls out when
-// it builds the original one. The given spans count as further stalls.
-func (t *Timeline) WithStalls(further ...index.Span) *Timeline {
-	p := t.Params
-	p.Stalls = nil
-	for _, s := range t.Tolerantly(context.Background(), further...).Stalls {
-		p.Stalls = append(p.Stalls, history.Stall(s))
-	}
-	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated
-	stalled := New(x, p)
-	stalled.Complete = t.Complete // p has a profile even if the header had none
-	return stalled
-}
-
 // HoldsOf returns the holds of the named lock, or nil if the history has no such lock. It does not
 // return the holds of replicas.
 func (t *Timeline) HoldsOf(lock string) []*index.Hold {
@@ -297,23 +284,6 @@ func (t *Timeline) requestsUntil(client int, at time.Duration) int {
 	return sort.Search(len(t.requests[client]), func(i int) bool { return t.requests[client][i].Time() > at })
 }
 
-// A Rule is one check of a property. It is applied to probes and random runs alike. If a rule needs a
-// measurement that the history lacks, the rule itself falls back to the ttl, or checks nothing.
-//
-// Most rules apply whatever a lock promises.
-// docs/reference/checker.md specifies the rules for a lock, and calls them the default invariants.
-// The rules for a task queue are in docs/reference/tasks.md.
-type Rule struct {
-	// Property is the name of the property under which the rule's symptoms are reported.
-	Property string
-	// Check applies the rule, and records its symptoms and the cases that it checked in the Pass.
-	Check func(*Pass)
-	// StallProne means that a random run on a real server must allow for unrecorded stalls before it
-	// reports a violation of the rule. Such a run has so many leases and calls that a short stall is
-	// likely to hit one. A probe allows for such stalls in every rule.
-	StallProne bool
-}
-
 // A Pass is one application of a rule to a timeline, with its assumptions and its results. The
 // checker may apply a rule to the same history several times:
 //
@@ -344,8 +314,8 @@ type Pass struct {
 	Tally index.Tally
 	// Symptoms has what the rule has reported.
 	Symptoms []verdict.Symptom
-	// Result lets a rule say which Verdict and Detail its property gets if there is no symptom. A
-	// rule may set Result only if no other rule checks the same property.
+	// Result is what the rule says of its property if there is no symptom; see Held and Skip. If the rule
+	// leaves it zero, the property has held in the cases of the Tally.
 	Result verdict.Property
 
 	// These are the two parts of Stalls: the stalls that were recorded, and those that this pass only
@@ -424,11 +394,57 @@ func (p *Pass) Exempts(exempt bool, why index.Exemption) bool {
 	return exempt
 }
 
-// Report adds s to p.Symptoms. The argument "events" has the positions of the events that show the
+// Report adds s to p.Symptoms. The events parameter has the positions of the events that show the
 // symptom, in any order. Positions of -1 are dropped. s.Detail becomes the name of s.Client followed
 // by the formatted text, as in "c1 still sends requests".
 func (p *Pass) Report(s verdict.Symptom, events []int, format string, args ...any) {
 	s.Events = index.SortedUnique(events)
 	s.Detail = fmt.Sprintf("c%d %s", s.Client, fmt.Sprintf(format, args...))
 	p.Symptoms = append(p.Symptoms, s)
+}
+
+// Violate is like Report, for the rule of a promise, which leaves the kind of the symptom to [Rule.Apply].
+// The size is how long the violation lasted or by how much a limit was missed, or else 0. The symptom's
+// client is that of its last event up to the failure, because later events are only context.
+func (p *Pass) Violate(lock string, at, size time.Duration, events []int, format string, args ...any) {
+	s := verdict.Symptom{Lock: lock, At: at, Size: size, Events: index.SortedUnique(events), Detail: fmt.Sprintf(format, args...)}
+	for n, i := range s.Events {
+		if e := &p.Index.Events[i]; n == 0 || e.Time() <= at {
+			s.Client = e.Client
+		}
+	}
+	p.Symptoms = append(p.Symptoms, s)
+}
+
+// Held says what the rule has found to hold, in case it reports no symptom.
+func (p *Pass) Held(format string, args ...any) {
+	p.Result = verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf(format, args...)}
+}
+
+// Skip says why the rule has checked nothing.
+func (p *Pass) Skip(why string) {
+	p.Result = verdict.Property{Verdict: verdict.NotApplicable, Detail: why}
+}
+
+// Misses judges and tallies one case in which a client had to do something within the time
+// limit d. The client's time began at "from". At "to", the client had done it, or something else,
+// such as a crash, ended the case. Misses returns the deadline, and whether the deadline was
+// missed.
+//
+// A case that ended within d is tallied under the value of the last parameter. Pass index.NotExempt
+// if the client did what it had to, and index.ExemptCutShort if something else ended the case.
+func (p *Pass) Misses(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
+	if to-from <= d {
+		p.Tally.Count(early)
+		return from + d, false
+	}
+	// Extend the deadline by the client's pauses, the host's stalls, and the time by which a timer
+	// may fire late. A case that meets only this extended deadline is exempt.
+	due = p.Index.Deadline(client, from, d)
+	if to <= due {
+		p.Tally.Count(index.ExemptStalled)
+		return due, false
+	}
+	p.Tally.Count(index.NotExempt)
+	return due, true
 }

@@ -1,4 +1,4 @@
-package promises
+package oraclerules
 
 // This file checks the property hand-off. It first finds the intervals in which each lock was
 // certainly free (freeTimes), and then compares each wait with those intervals (checkWait).
@@ -11,11 +11,10 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/limits"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// handOff checks that an undisturbed waiter is granted a free lock within the promised time HandOff.
+// handOff checks that an undisturbed waiter is granted a free lock within the guaranteed time HandOff.
 // After a release, that time counts from when the release returns:
 //
 //	c0  |=======|-release-|
@@ -31,10 +30,7 @@ import (
 // The check considers only times at which the lock was certainly free; see freeTimes. It is not
 // enough that no client considers itself the holder. For example, if c0 crashes, its hold ends, but
 // its lease stays in the store.
-func (x *checker) handOff(p *history.Params) verdict.Property {
-	if p.Promises.HandOff == 0 {
-		return notApplicable("not promised: a free lock may be granted late")
-	}
+func (x *checker) handOff(p *timeline.Timeline) {
 	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
@@ -50,39 +46,34 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	for _, k := range x.Waits() {
 		// Tally a wait only if it is exempt, took too long, or ended with a hand-off. A prompt
 		// grant of a lock that was free all along says nothing about hand-offs.
-		before := len(x.violations)
-		if why := f.checkWait(k); why != index.NotExempt || len(x.violations) > before || x.handedOver(k) {
-			x.tally.Count(why)
+		before := len(x.pass.Symptoms)
+		if why := f.checkWait(k); why != index.NotExempt || len(x.pass.Symptoms) > before || x.handedOver(k) {
+			x.pass.Tally.Count(why)
 		}
 	}
-	return x.result(worst, "%s; no undisturbed client waited more than %s for a free lock",
-		humanize.Counted(x.tally[index.NotExempt], "hand-off"), index.Text(f.limit))
+	x.pass.Held("%s; no undisturbed client waited more than %s for a free lock",
+		humanize.Counted(x.pass.Tally[index.NotExempt], "hand-off"), index.Text(f.limit))
 }
 
-// handedOver reports whether the wait k ended with a hand-off: k was granted the lock, and the
-// previous grant, which could not share the lock with k, was released during the wait.
+// handedOver reports whether the wait k ended with a hand-off.
 func (x *checker) handedOver(k *index.Call) bool {
 	grants := x.ByName[k.Lock].Grants
 	i, granted := slices.BinarySearchFunc(grants, k.Ended, func(g *index.Grant, ret int) int {
 		return cmp.Compare(g.Acquire.Ended, ret)
 	})
-	if !granted || i == 0 {
-		return false
-	}
-	previous := grants[i-1]
-	return previous.Release.Succeeded() && previous.Release.From >= k.From && previous.Mode.Excludes(k.Mode)
+	return granted && i > 0 && grants[i-1].HandsOffTo(grants[i])
 }
 
 // A handOffChecker finds the clients that wait too long for a free lock.
 type handOffChecker struct {
 	x *checker
-	p *history.Params
+	p *timeline.Timeline
 	// limit is how long a free lock may take to reach a waiter; see handOffLimit.
 	limit time.Duration
-	// The field "excluded" has the intervals in which a client was disturbed or the host stalled,
+	// excluded has the intervals in which a client was disturbed or the host stalled,
 	// sorted by start. That time is not counted when a client's wait is timed.
 	excluded []history.Interval
-	// The field "faults" has the intervals in which a client's requests may have failed. It equals
+	// faults has the intervals in which a client's requests may have failed. It equals
 	// "excluded", except that short stalls of the host may be left out.
 	faults []history.Interval
 	// free has the result of freeTimes for each lock, by name.
@@ -123,7 +114,7 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 			continue
 		}
 		why = index.NotExempt
-		x.violate(k.Lock, due, to-due, []int{k.Began, k.Ended},
+		x.pass.Violate(k.Lock, due, to-due, []int{k.Began, k.Ended},
 			"c%d waited for %s from %s to %s although nobody held it, limit %s",
 			k.Client, k.Lock, index.Text(since), index.Text(to), index.Text(limit))
 	}
@@ -132,15 +123,15 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 
 // deadWaiters returns the extra time that is allowed for a hand-off of the lock during [from, to]. A
 // dead waiter is an entry in the queue of waiters that its client has left behind, for example by
-// crashing. The waiters behind it have to wait until it times out. So the result is the promised
+// crashing. The waiters behind it have to wait until it times out. So the result is the guaranteed
 // time DeadWaiters if a dead waiter may have been in the queue during [from, to], and otherwise 0.
 func (f *handOffChecker) deadWaiters(lock string, from, to time.Duration) time.Duration {
-	if f.p.Promises.DeadWaiters == 0 {
+	if f.p.Oracle.DeadWaiters == 0 {
 		return 0
 	}
 	for _, other := range f.x.places(f.x.ByName[lock], f.p) {
 		if other.dead && other.From <= to && from <= other.To {
-			return f.p.Promises.DeadWaiters
+			return f.p.Oracle.DeadWaiters
 		}
 	}
 	return 0
@@ -154,7 +145,7 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 	taken := make([]index.Span, 0, len(l.Grants)+len(l.Attempts)+1)
 	taken = append(taken, l.Damaged...)
 	for k := range l.Grants {
-		taken = append(taken, f.held(l, k))
+		taken = append(taken, f.occupied(l, k))
 	}
 	for _, t := range l.Attempts {
 		if t.Op == history.OpAcquire {
@@ -177,7 +168,7 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 		// The history does not say whom the faults hit. Any client's delayed request may then have
 		// taken the lock unnoticed. So count the lock as free only once the faults have healed, and
 		// such a lease has had the time to expire.
-		since = f.p.HealAt + limits.QuietAfterHealing(f.p.TTL)
+		since = f.p.HealAt + quietAfterHealing(f.p.TTL)
 	}
 	for _, t := range taken {
 		if t.From-since > f.limit {
@@ -188,13 +179,13 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 	return free
 }
 
-// The method "held" returns the interval in which the grant l.Grants[k] may have occupied the lock.
+// occupied returns the interval in which the grant l.Grants[k] may have occupied the lock.
 //
 // A grant that was not released occupies the lock until a later writer is granted the lock, and not
 // only until its lease expires. For example, c0 crashes, and c1 begins to wait long after c0's lease
 // has expired. c1 may have no way to tell the age of that lease, and then has to watch it for a
 // whole ttl before it takes over. That wait is no slow hand-off.
-func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
+func (f *handOffChecker) occupied(l *index.Lock, k int) index.Span {
 	g := l.Grants[k]
 	// The client may have taken the lock as soon as it sent its request, and have learned of the grant
 	// much later.
@@ -287,7 +278,7 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 }
 
 // responsive reports whether the client got prompt replies from the time "from" until one of its
-// calls returned: no fault affected the client, and the server was not slow. The argument "at" is
+// calls returned: no fault affected the client, and the server was not slow. The at parameter is
 // not a time, but the index of the event with which that call returned.
 func (f *handOffChecker) responsive(client int, from time.Duration, at int) bool {
 	return f.x.measured(at) && f.undisturbed(client, from, f.x.Events[at].Time())
@@ -299,8 +290,13 @@ func (f *handOffChecker) undisturbed(client int, from, to time.Duration) bool {
 }
 
 // slowLink reports whether the client's round trip to the store, even without faults, is longer
-// than the MaxRoundTrip that the lock promises to cope with. It returns false if the round trip is
-// unknown, or the lock does not make that promise.
-func slowLink(p *history.Params, client int) bool {
-	return client < len(p.RoundTrips) && p.RoundTrips[client] > cmp.Or(p.Promises.MaxRoundTrip, history.Forever)
+// than the MaxRoundTrip that the lock guarantees to cope with. It returns false if the round trip is
+// unknown, or the lock does not make that guarantee.
+func slowLink(p *timeline.Timeline, client int) bool {
+	return client < len(p.RoundTrips) && p.RoundTrips[client] > cmp.Or(p.Oracle.MaxRoundTrip, history.Forever)
 }
+
+// quietAfterHealing is how long after the end of all faults a lock may still be taken because of
+// them. For example, a fault delays the write with which c0 acquires the lock. The write may arrive
+// up to one ttl after the faults have ended. It then creates a lease that lasts for another ttl.
+func quietAfterHealing(ttl time.Duration) time.Duration { return 2 * ttl }

@@ -1,6 +1,6 @@
-package promises
+package oraclerules
 
-// This file has helpers for the properties that have time limits. They compute deadlines, and tell
+// This file has helpers for the properties that have time limits. They tell
 // whether something other than the lock may be to blame for a delay.
 
 import (
@@ -10,30 +10,8 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
-
-// checkDeadline judges and tallies one case in which a client had to do something within the time
-// limit d. The client's time began at "from". At "to", the client had done it, or something else,
-// such as a crash, ended the case. checkDeadline returns the deadline, and whether the deadline was
-// missed.
-//
-// A case that ended within d is tallied under the value of the last parameter. Pass index.NotExempt
-// if the client did what it had to, and index.ExemptCutShort if something else ended the case.
-func (x *checker) checkDeadline(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
-	if to-from <= d {
-		x.tally.Count(early)
-		return from + d, false
-	}
-	// Extend the deadline by the client's pauses, the host's stalls, and the time by which a timer
-	// may fire late. A case that meets only this extended deadline is exempt.
-	due = x.Deadline(client, from, d)
-	if to <= due {
-		x.tally.Count(index.ExemptStalled)
-		return due, false
-	}
-	x.tally.Count(index.NotExempt)
-	return due, true
-}
 
 // disturbances returns the intervals in which each client was disturbed, sorted by start. They are
 // the clients' pauses, the stalls of the host, and Params.Disturbed.
@@ -41,7 +19,7 @@ func (x *checker) checkDeadline(client int, from, to, d time.Duration, early ind
 // If Params.Disturbed is empty, the history does not say whom the faults hit. All clients then count
 // as disturbed from the start until one ttl after HealAt. The extra ttl allows for the aftereffects
 // of a fault, such as a delayed request.
-func (x *checker) disturbances(p *history.Params) []history.Interval {
+func (x *checker) disturbances(p *timeline.Timeline) []history.Interval {
 	intervals := slices.Clone(x.Pauses)
 	if len(p.Disturbed) == 0 {
 		intervals = append(intervals, history.Interval{Client: history.AllClients, To: p.HealAt + p.TTL})
@@ -83,8 +61,8 @@ func (x *checker) unmeasured(k *index.Call) index.Exemption {
 	return index.NotExempt
 }
 
-// The method "measured" reports whether the store can be assumed to have responded promptly to a
-// call. The argument "ret" is the event with which the call returned.
+// measured reports whether the store can be assumed to have responded promptly to a
+// call. The ret parameter is the event with which the call returned.
 //
 // The executor records with each result how many requests the call sent. If the server was slow
 // during a call although no fault was injected, the executor marks the call by leaving that number

@@ -1,4 +1,4 @@
-package promises
+package oraclerules
 
 // This file checks the order in which waiters are granted a lock: the properties starvation and
 // fairness. Both apply only once a waiter has its place, that is, once it has had the time to join
@@ -11,53 +11,52 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/limits"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
 // starvation checks that at most WaitGrants grants go to other clients while one client waits. A
 // wait counts only from when the faults have healed and the waiter has its place. The waits of a
 // client that is too far from the store are exempt; see slowLink.
-func (x *checker) starvation(p *history.Params) verdict.Property {
-	limit := p.Promises.WaitGrants
-	if limit == 0 {
-		return notApplicable("not promised: any number of grants may go to others first")
-	}
-	if p.Promises.WaitRoundTrips > 0 && len(p.RoundTrips) == 0 {
-		return notApplicable("round_trips not given")
+func (x *checker) starvation(p *timeline.Timeline) {
+	limit := p.Oracle.WaitGrants
+	if p.Oracle.WaitRoundTrips > 0 && len(p.RoundTrips) == 0 {
+		x.pass.Skip("round_trips not given")
+		return
 	}
 	checked := 0
 	for _, k := range x.Waits() {
 		// Find the part of the wait that counts. The part before HealAt is tallied as exempt.
 		from, to := max(k.From, p.HealAt), x.WaitEnd(k)
 		if from > k.From {
-			x.tally.Count(index.ExemptDisturbed)
+			x.pass.Tally.Count(index.ExemptDisturbed)
 		}
 		from += timeToEnqueue(p, k.Client)
 		if to <= from {
 			continue
 		}
 		if slowLink(p, k.Client) {
-			x.tally.Count(index.ExemptDisturbed)
+			x.pass.Tally.Count(index.ExemptDisturbed)
 			continue
 		}
 		checked++
 		n := x.grantsToOthers(k, from, to-handOffLimit(p), limit)
-		// A wait tests the promise only if the lock was granted during the wait.
+		// A wait tests the guarantee only if the lock was granted during the wait.
 		if n > 0 {
-			x.tally.Count(index.NotExempt)
+			x.pass.Tally.Count(index.NotExempt)
 		}
 		if n > limit {
-			x.violate(k.Lock, from, k.Finished-from, []int{k.Began, k.Ended},
+			x.pass.Violate(k.Lock, from, k.Finished-from, []int{k.Began, k.Ended},
 				"c%d waited for %s from %s to %s while %s went to others, limit %d",
 				k.Client, k.Lock, index.Text(from), x.describeEnd(k.Ended), humanize.Counted(n, "grant"), limit)
 		}
 	}
 	if checked == 0 {
-		return notApplicable("nobody waited after " + index.Text(p.HealAt))
+		x.pass.Skip("nobody waited after " + index.Text(p.HealAt))
+		return
 	}
-	return x.result(worst, "nobody waited while more than %s went to others", humanize.Counted(limit, "grant"))
+	x.pass.Held("nobody waited while more than %s went to others", humanize.Counted(limit, "grant"))
 }
 
 // describeEnd returns the time of the event that ended a wait, as text for a message. event is -1
@@ -72,11 +71,11 @@ func (x *checker) describeEnd(event int) string {
 // timeToEnqueue returns how long an undisturbed acquire of the client may need to join the queue of
 // waiters. The same limit applies to leaving the queue. It returns 0 if the client's round trip is
 // unknown.
-func timeToEnqueue(p *history.Params, client int) time.Duration {
+func timeToEnqueue(p *timeline.Timeline, client int) time.Duration {
 	if client >= len(p.RoundTrips) {
 		return 0
 	}
-	return limits.RoundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
+	return oracle.RoundTrips(&p.Params, p.Oracle.WaitRoundTrips, p.RoundTrips[client])
 }
 
 // grantsToOthers counts the grants of k's lock to other clients, from the time "from" to the end of
@@ -111,14 +110,11 @@ func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration
 //	                ^ c1 has its place
 //	c2                |--waits--|====              wrong: c2 has overtaken c1
 //
-// The rule applies to a lock that promises FairAfter. If the lock also promises StrictOrder, only a
+// The rule applies to a lock that guarantees FairAfter. If the lock also guarantees StrictOrder, only a
 // downgrade may pass a waiter. Otherwise there are the exceptions that overtakenAfterRelease lists.
-func (x *checker) fairness(p *history.Params) verdict.Property {
-	if p.Promises.FairAfter == 0 {
-		return notApplicable("not promised: waiters may be granted a lock in any order")
-	}
+func (x *checker) fairness(p *timeline.Timeline) {
 	overtakenBy := x.overtakenAfterRelease
-	if p.Promises.StrictOrder {
+	if p.Oracle.StrictOrder {
 		overtakenBy = x.overtakenAtAll
 	}
 	disturbances := x.disturbances(p)
@@ -133,38 +129,39 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 		if slowLink(p, k.Client) {
 			why = index.ExemptDisturbed
 		}
-		if !x.tally.Count(cmp.Or(why, x.unmeasured(k))) {
+		if !x.pass.Tally.Count(cmp.Or(why, x.unmeasured(k))) {
 			continue
 		}
 		checked++
 		if g != nil {
-			x.violate(k.Lock, g.Acquire.To, until-k.From, []int{k.Began, g.Acquire.Began, g.Acquire.Ended, k.Ended},
+			x.pass.Violate(k.Lock, g.Acquire.To, until-k.From, []int{k.Began, g.Acquire.Began, g.Acquire.Ended, k.Ended},
 				"c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
 				k.Client, k.Lock, index.Text(k.From), index.Text(until),
 				g.Client, index.Text(g.Acquire.From), index.Text(g.Acquire.To), g.ID)
 		}
 	}
 	if checked == 0 {
-		return notApplicable("no undisturbed client waited for long enough to be overtaken")
+		x.pass.Skip("no undisturbed client waited for long enough to be overtaken")
+		return
 	}
-	return x.result(worst, "%s, no waiter was overtaken", humanize.Counted(checked, "long wait"))
+	x.pass.Held("%s, no waiter was overtaken", humanize.Counted(checked, "long wait"))
 }
 
 // placedBy returns the time from which the wait k counts as having its place, if its client is
 // undisturbed. An acquire that begins at that time or later must not overtake k. The result allows
-// for the time that k needs to join the queue, and for a margin, normally the promised FairAfter.
-func placedBy(k *index.Call, p *history.Params) time.Duration {
+// for the time that k needs to join the queue, and for a margin, normally the guaranteed FairAfter.
+func placedBy(k *index.Call, p *timeline.Timeline) time.Duration {
 	at := k.From + timeToEnqueue(p, k.Client)
-	if p.Promises.StrictOrder && k.Client < len(p.RoundTrips) {
-		// StrictOrder promises the order as soon as the waiter has joined the queue. So the margin
+	if p.Oracle.StrictOrder && k.Client < len(p.RoundTrips) {
+		// StrictOrder guarantees the order as soon as the waiter has joined the queue. So the margin
 		// is only NoticeSlack, the time by which even a running client may be late.
 		return at + p.NoticeSlack
 	}
-	return at + p.Promises.FairAfter
+	return at + p.Oracle.FairAfter
 }
 
 // overtakenAtAll returns the first grant that overtook the wait k, or nil. It is for a lock that
-// promises StrictOrder. The argument placed is the time by which k had its place.
+// guarantees StrictOrder. The argument placed is the time by which k had its place.
 //
 // The wait is exempt if its client was disturbed or the record was damaged, because the waiter may
 // then have lost its place. A disturbance or damage that began only after k was overtaken is no
@@ -194,7 +191,7 @@ func (x *checker) overtakenAtAll(
 	return found, index.NotExempt
 }
 
-// overtakenAfterRelease is like overtakenAtAll, for a lock that promises FairAfter but not
+// overtakenAfterRelease is like overtakenAtAll, for a lock that guarantees FairAfter but not
 // StrictOrder. Such a lock has three further exceptions:
 //
 //   - A try may overtake. So may a blocking acquire whose time to wait has run out, because it may

@@ -1,52 +1,15 @@
-package promises
+package oraclerules
 
-// This file checks the automatic renewal of leases. A lock must not renew a lease when asked not to
-// (the property renewal-off). If automatic renewal is on, the lock must send renewals often enough
-// (renewal-interval), and a holder that can reach the store must keep its lease (lease-renewed).
+// This file checks the automatic renewal of leases. The lock must send renewals often enough (the property
+// renewal-interval), and a holder that can reach the store must keep its lease (lease-renewed).
 
 import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
-
-// renewalOff checks that the lock does not renew a lease that was acquired with automatic renewal
-// turned off. Otherwise a client that counts on such a lease to expire would wait forever. The
-// holder may still renew the lease by calls of its own.
-func (x *checker) renewalOff(p *history.Params) verdict.Property {
-	if !p.Promises.RenewalOff {
-		return notApplicable("not promised: renewal cannot be disabled")
-	}
-	checked := 0
-	for _, g := range x.Grants {
-		if !g.AutoRenew {
-			checked++
-		}
-	}
-	if checked == 0 || checked == len(x.Grants) {
-		// The check needs grants with and without AutoRenew. If no grant has AutoRenew, the history
-		// may come from a recorder that does not set that field at all. Every automatic renewal would
-		// then look like a violation.
-		x.tally[index.ExemptNotMeasured] = checked
-		return notApplicable("needs leases both with and without automatic renewal")
-	}
-	x.tally[index.NotExempt] = checked
-	for i := range x.Events {
-		e := &x.Events[i]
-		if e.Op != history.OpRenew || !e.Background {
-			continue
-		}
-		if g := x.ByGrant[e.Grant]; !g.AutoRenew {
-			x.violate(e.Lock, e.Time(), 0, []int{g.Acquire.Ended, i},
-				"c%d acquired %s without renewal (grant %d), but the lock renewed it at %s",
-				g.Client, e.Lock, g.ID, index.Text(e.Time()))
-		}
-	}
-	return x.result(first, "%s without renewal, none renewed by the lock", humanize.Counted(checked, "lease"))
-}
 
 // renewalInterval checks the gaps between the renewals of an automatically renewed lease. While the
 // holder considers the lease valid, no more than RenewEvery may pass without a renewal in flight.
@@ -56,28 +19,26 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 //	hold      |==========================================| expires
 //	renewals       |--|     |--|
 //	                           |<------- too long ------>|
-func (x *checker) renewalInterval(p *history.Params) verdict.Property {
-	if p.Promises.RenewEvery == 0 {
-		return notApplicable("not promised: a lease may be renewed at any interval")
-	}
+func (x *checker) renewalInterval(p *timeline.Timeline) {
 	held := false
 	for _, h := range x.pass.AllHolds() {
 		if !h.Grant.AutoRenew || h.From >= min(h.To, x.End) {
 			continue
 		}
 		held = true
-		// "idle" is the time since which no renewal has been in flight.
+		// idle is the time since which no renewal has been in flight.
 		idle := h.From
 		for _, k := range h.Grant.CallsOf(history.OpRenew) {
-			x.checkGap(h, idle, k.Began, p.Promises.RenewEvery)
+			x.checkGap(h, idle, k.Began, p.Oracle.RenewEvery)
 			idle = max(h.From, k.To)
 		}
-		x.checkGap(h, idle, -1, p.Promises.RenewEvery)
+		x.checkGap(h, idle, -1, p.Oracle.RenewEvery)
 	}
 	if !held {
-		return notApplicable("no self-renewing lease was held")
+		x.pass.Skip("no self-renewing lease was held")
+		return
 	}
-	return x.result(worst, "no lease went without a renewal for more than %s", index.Text(p.Promises.RenewEvery))
+	x.pass.Held("no lease went without a renewal for more than %s", index.Text(p.Oracle.RenewEvery))
 }
 
 // checkGap checks that one gap between renewals of the hold h lasts no longer than the argument
@@ -96,8 +57,8 @@ func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every ti
 	if to <= from || over && to-from <= every {
 		return // there is no gap, or the hold ended before a renewal was due
 	}
-	if due, missed := x.checkDeadline(h.Client, from, to, every, index.NotExempt); missed {
-		x.violate(h.Lock, due, to-due, []int{h.Grant.Acquire.Ended, cause},
+	if due, missed := x.pass.Misses(h.Client, from, to, every, index.NotExempt); missed {
+		x.pass.Violate(h.Lock, due, to-due, []int{h.Grant.Acquire.Ended, cause},
 			"c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s %s",
 			h.Client, h.Lock, h.Grant.ID, index.Text(to-from), index.Text(every), index.Text(from), end, index.Text(to))
 	}
@@ -110,12 +71,10 @@ func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every ti
 // The network is judged by Params.RoundTrips and Params.Outages, and not by the holder's own
 // requests. So a lock cannot excuse itself by sending no requests, or by not waiting for the
 // replies. An outage is an interval in which a client's requests may fail or be slow.
-func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
-	switch {
-	case p.Promises.MaxRoundTrip == 0:
-		return notApplicable("not promised: a holder may fail to renew its lease")
-	case len(p.RoundTrips) == 0 || p.TTL == 0:
-		return notApplicable("ttl or round_trips not given")
+func (x *checker) leaseRenewed(p *timeline.Timeline) {
+	if len(p.RoundTrips) == 0 || p.TTL == 0 {
+		x.pass.Skip("ttl or round_trips not given")
+		return
 	}
 	for _, l := range x.Locks {
 		busy := x.busyTimes(l, p)
@@ -132,12 +91,12 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 			// "busy" has an interval for each acquire of the lock, whether granted or not. One of them
 			// belongs to g, so a second one means that the lock was contended.
 			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, busy.Overlapping(from, to) > 1)
-			if x.tally.Count(why) && lost {
+			if x.pass.Tally.Count(why) && lost {
 				x.unrenewed(p, g, index.Span{From: from, To: to})
 			}
 		}
 	}
-	return x.result(first, "no holder that could reach the store lost its lease")
+	x.pass.Held("no holder that could reach the store lost its lease")
 }
 
 // tripsToNotice is how many round trips a client needs to tell a lost message from a slow one. If a
@@ -146,11 +105,11 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 const tripsToNotice = 2
 
 // renewalExemption returns why the holder of g may have been unable to renew its lease. The result
-// is NotExempt if the network was as good as the lock requires (see history.Resilience).
+// is NotExempt if the network was as good as the lock requires (see oracle.Guarantees.MaxRoundTrip).
 //
-// The argument "last" is the last ttl of the hold. The argument "contended" says whether another
+// The argument "last" is the last ttl of the hold. The contended parameter says whether another
 // acquire or grant of the lock overlapped that ttl.
-func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Span, contended bool) index.Exemption {
+func (x *checker) renewalExemption(p *timeline.Timeline, g *index.Grant, last index.Span, contended bool) index.Exemption {
 	switch {
 	case g.Client >= len(p.RoundTrips):
 		return index.ExemptNotMeasured
@@ -160,11 +119,11 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 		return index.ExemptStalled
 	}
 	span, cut := outageSpan(p.Outages, g.Client, last)
-	// The variable "limit" is the longest round trip with which the lock promises to keep a lease. A
-	// lock may promise a longer one for a holder that has neither a contender nor an outage.
-	limit := p.Promises.MaxRoundTrip
+	// limit is the longest round trip with which the lock guarantees to keep a lease. A
+	// lock may guarantee a longer one for a holder that has neither a contender nor an outage.
+	limit := p.Oracle.MaxRoundTrip
 	if !contended && !cut {
-		limit = max(limit, p.Promises.MaxQuietRoundTrip)
+		limit = max(limit, p.Oracle.MaxQuietRoundTrip)
 	}
 	// The round trip and the outage share one budget. For example, if the client's round trip takes
 	// half of "limit", the lease has to survive only an outage shorter than half of MaxOutage.
@@ -172,7 +131,7 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 	switch {
 	case used > 1:
 		return index.ExemptDisturbed
-	case cut && float64(span+tripsToNotice*p.RoundTrips[g.Client]) >= (1-used)*float64(p.Promises.MaxOutage):
+	case cut && float64(span+tripsToNotice*p.RoundTrips[g.Client]) >= (1-used)*float64(p.Oracle.MaxOutage):
 		return index.ExemptDisturbed
 	}
 	return index.NotExempt
@@ -198,14 +157,14 @@ func outageSpan(outages []history.Interval, client int, within index.Span) (span
 }
 
 // unrenewed records the violation that the holder of g lost its lease although it could have renewed
-// it. The argument "last" is the last ttl of the hold.
-func (x *checker) unrenewed(p *history.Params, g *index.Grant, last index.Span) {
+// it. The parameter last is the last ttl of the hold.
+func (x *checker) unrenewed(p *timeline.Timeline, g *index.Grant, last index.Span) {
 	outage := "no outage"
 	if span, cut := outageSpan(p.Outages, g.Client, last); cut {
 		outage = "an outage of only " + index.Text(span)
 	}
 	name := g.Lock.Name
-	x.violate(name, last.To, 0, []int{g.Acquire.Ended, g.Renewal.Ended, g.LastHold().Ended},
+	x.pass.Violate(name, last.To, 0, []int{g.Acquire.Ended, g.Renewal.Ended, g.LastHold().Ended},
 		"c%d lost %s (grant %d) at %s although it was running, with a round trip of %s and %s",
 		g.Client, name, g.ID, index.Text(last.To), index.Text(p.RoundTrips[g.Client]), outage)
 }

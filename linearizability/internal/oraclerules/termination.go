@@ -1,4 +1,4 @@
-package promises
+package oraclerules
 
 // This file checks when calls end. A call must not return too late (the property call-returns), and
 // a blocking acquire must not give up too early (acquire-persists).
@@ -8,12 +8,12 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/limits"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// callReturns checks that calls return within the promised time CallLimit. For a release, a renewal
+// callReturns checks that calls return within the guaranteed time CallLimit. For a release, a renewal
 // or a close, that time counts from the invoke. For an acquire, it counts from when the caller
 // gives up, for example by canceling the call. Time in which the client is paused or the host
 // stalls does not count.
@@ -22,11 +22,8 @@ import (
 //	acquire  |-----waits-----|<-- CallLimit -->|    must have returned by here
 //	                      gives up
 //
-// If the lock promises TryRoundTrips, an undisturbed try has a limit too; see tryLimit.
-func (x *checker) callReturns(p *history.Params) verdict.Property {
-	if p.Promises.CallLimit == 0 {
-		return notApplicable("not promised: a call may take any time")
-	}
+// If the lock guarantees TryRoundTrips, an undisturbed try has a limit too; see tryLimit.
+func (x *checker) callReturns(p *timeline.Timeline) {
 	disturbances := x.disturbances(p)
 	for _, k := range x.Calls {
 		from, limit := x.limitOf(k, p, disturbances)
@@ -34,29 +31,32 @@ func (x *checker) callReturns(p *history.Params) verdict.Property {
 			continue
 		}
 		until := k.Finished
-		if due, missed := x.checkDeadline(k.Client, from, until, limit, cutShort(k)); missed {
+		if due, missed := x.pass.Misses(k.Client, from, until, limit, cutShort(k)); missed {
 			x.lateCall(k, from, limit, due)
 		}
 	}
-	if x.tally[index.NotExempt] == 0 {
-		return notApplicable("no call was due before the run ended")
+	if x.pass.Tally[index.NotExempt] == 0 {
+		x.pass.Skip("no call was due before the run ended")
+		return
 	}
-	return x.result(worst, "%s returned within %s",
-		humanize.Counted(x.tally[index.NotExempt], "call"), index.Text(p.Promises.CallLimit))
+	x.pass.Held("%s returned within %s",
+		humanize.Counted(x.pass.Tally[index.NotExempt], "call"), index.Text(p.Oracle.CallLimit))
 }
 
 // limitOf returns the time limit of the call k, and the time from which the limit counts. The limit
 // is 0 if k may take any time.
-func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []history.Interval) (from, limit time.Duration) {
+func (x *checker) limitOf(k *index.Call, p *timeline.Timeline, disturbances []history.Interval) (from, limit time.Duration) {
 	switch {
 	case k.Op == history.OpRenew && !k.Returned() && x.ByGrant[k.Grant].Release.Began >= 0:
 		// A renewal that never returned has no limit if its holder called release on the lease, because
 		// nobody needs the result of the renewal any more.
 	case k.Op == history.OpRelease, k.Op == history.OpRenew, k.Op == history.OpClose:
-		return k.From, p.Promises.CallLimit
+		return k.From, p.Oracle.CallLimit
 	case k.Op != history.OpAcquire:
+	case k.Try && k.GiveUpEvent >= 0:
+		return min(k.Canceled, x.Events[k.GiveUpEvent].Time()), p.Oracle.CallLimit
 	case k.GiveUpEvent >= 0:
-		return max(k.From, x.Events[k.GiveUpEvent].Time()), p.Promises.CallLimit
+		return k.Timed().From, p.Oracle.CallLimit
 	case k.Try && undisturbed(disturbances, k.Client, k.From, k.Finished):
 		return k.From, tryLimit(p)
 	}
@@ -67,15 +67,15 @@ func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []histo
 // TryRoundTrips times the sum of all clients' round trips, plus PollEvery, the time between two
 // reads of a waiter. The other clients' round trips count because each of those clients may write
 // the lock's record first, and so force the try to start again.
-func tryLimit(p *history.Params) time.Duration {
-	if p.Promises.TryRoundTrips == 0 || len(p.RoundTrips) == 0 {
+func tryLimit(p *timeline.Timeline) time.Duration {
+	if p.Oracle.TryRoundTrips == 0 || len(p.RoundTrips) == 0 {
 		return 0
 	}
 	var all time.Duration
 	for _, roundTrip := range p.RoundTrips {
 		all = min(all+roundTrip, history.Forever)
 	}
-	return limits.RoundTrips(p, p.Promises.TryRoundTrips, all) + p.PollEvery
+	return oracle.RoundTrips(&p.Params, p.Oracle.TryRoundTrips, all) + p.PollEvery
 }
 
 // lateCall records the violation that the call k had not returned when it was due. The arguments
@@ -104,7 +104,7 @@ func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 	if k.GiveUpEvent >= 0 && x.Events[k.GiveUpEvent].Lock == k.Lock {
 		events = append(events, k.GiveUpEvent)
 	}
-	x.violate(k.Lock, due, until-due, events, "c%d's %s %s %s, %s late, limit %s",
+	x.pass.Violate(k.Lock, due, until-due, events, "c%d's %s %s %s, %s late, limit %s",
 		k.Client, what, end, index.Text(until), index.Text(until-due), index.Text(limit))
 }
 
@@ -112,10 +112,7 @@ func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 // gives up, even if requests fail or replies are lost. The acquire may fail only if the store
 // returned an error that is not worth retrying, such as "permission denied", or if the record was
 // damaged.
-func (x *checker) acquirePersists(p *history.Params) verdict.Property {
-	if !p.Promises.KeepsTrying {
-		return notApplicable("not promised: a waiting acquire may fail")
-	}
+func (x *checker) acquirePersists(p *timeline.Timeline) {
 	checked := 0
 	for _, k := range x.Waits() {
 		if !k.Returned() {
@@ -124,22 +121,23 @@ func (x *checker) acquirePersists(p *history.Params) verdict.Property {
 		checked++
 		switch ret := k.Result; {
 		case ret.Phase == history.OK || k.GiveUpEvent >= 0:
-			x.tally.Count(index.NotExempt)
+			x.pass.Tally.Count(index.NotExempt)
 		case ret.Refused:
 			// The store returned an error that is not worth retrying.
-			x.tally.Count(index.ExemptDisturbed)
+			x.pass.Tally.Count(index.ExemptDisturbed)
 		case x.DamagedDuring(k.Lock, k.From, ret.Time()):
 			// A lock may return an error for a record that none of its clients wrote.
-			x.tally.Count(index.ExemptTampered)
+			x.pass.Tally.Count(index.ExemptTampered)
 		default:
-			x.tally.Count(index.NotExempt)
-			x.violate(k.Lock, ret.Time(), ret.Time()-k.From, []int{k.Began, k.Ended},
+			x.pass.Tally.Count(index.NotExempt)
+			x.pass.Violate(k.Lock, ret.Time(), ret.Time()-k.From, []int{k.Began, k.Ended},
 				"c%d waited for %s from %s and did not give up, but its acquire ended at %s%s",
 				k.Client, k.Lock, index.Text(k.From), index.Text(ret.Time()), index.DetailSuffix(ret.Detail))
 		}
 	}
 	if checked == 0 {
-		return notApplicable("no acquire waited")
+		x.pass.Skip("no acquire waited")
+		return
 	}
-	return x.result(first, "%s ended only when granted or given up", humanize.Counted(checked, "waiting acquire"))
+	x.pass.Held("%s ended only when granted or given up", humanize.Counted(checked, "waiting acquire"))
 }

@@ -1,12 +1,13 @@
-package promises
+package oraclerules
 
 import (
 	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/limits"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
 // An acquire that has ended can still delay other clients in two ways. One of its writes may have
@@ -15,25 +16,25 @@ import (
 // do not blame the lock for the delay.
 
 // handOffTrips returns how long the round trips of a hand-off may take, or 0 if the clients' round
-// trips are unknown. The promise HandOffRoundTrips says how many round trips a hand-off needs. Each
+// trips are unknown. The guarantee HandOffRoundTrips says how many round trips a hand-off needs. Each
 // is assumed to be a round trip of the slowest client, because that client may be next in line.
-func handOffTrips(p *history.Params) time.Duration {
+func handOffTrips(p *timeline.Timeline) time.Duration {
 	if len(p.RoundTrips) == 0 {
 		return 0
 	}
-	return limits.RoundTrips(p, p.Promises.HandOffRoundTrips, slices.Max(p.RoundTrips))
+	return oracle.RoundTrips(&p.Params, p.Oracle.HandOffRoundTrips, slices.Max(p.RoundTrips))
 }
 
-// handOffLimit returns how long a free lock may take to reach a waiter: the promised time HandOff,
+// handOffLimit returns how long a free lock may take to reach a waiter: the guaranteed time HandOff,
 // plus the round trips that a hand-off needs.
-func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff + handOffTrips(p) }
+func handOffLimit(p *timeline.Timeline) time.Duration { return p.Oracle.HandOff + handOffTrips(p) }
 
 // withdrawnBy returns the time by which the acquire t, which is in doubt, has been withdrawn. For
 // example, c0 sends a write that takes the lock, and the reply is lost. The acquire ends with an
 // error, but the lock may now be taken. So c0 withdraws the acquire: it undoes whatever it may have
 // written.
 //
-// The promise Withdraws says for how long a client keeps trying to do that. A disturbed client can
+// The guarantee Withdraws says for how long a client keeps trying to do that. A disturbed client can
 // finish only a few round trips after the disturbance has ended:
 //
 //	disturbance    [..........................]
@@ -41,18 +42,18 @@ func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff +
 //	               |<---------- at most Withdraws --------->|
 //
 // The result is index.Never if the client cannot be relied on to withdraw t.
-func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []history.Interval) time.Duration {
-	// The time limit of a withdrawal needs both promises, Withdraws and HandOff. It counts from the
+func (x *checker) withdrawnBy(t *index.Call, p *timeline.Timeline, disturbances []history.Interval) time.Duration {
+	// The time limit of a withdrawal needs both guarantees, Withdraws and HandOff. It counts from the
 	// return of t, so t must have returned. There is no limit for a revived attempt, because its
 	// client cannot know when the delayed request arrives. Nor is there one if the server was slow
 	// during t (see checker.measured), because the withdrawal may then be slow too.
-	if p.Promises.Withdraws == 0 || p.Promises.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
+	if p.Oracle.Withdraws == 0 || p.Oracle.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
 		return index.Never
 	}
-	// The variables "began" and "done" are the start and the end of the withdrawal. Without a fault,
+	// began and done are the start and the end of the withdrawal. Without a fault,
 	// the client begins to withdraw when its caller stops waiting.
 	began := x.WaitEnd(t)
-	// Suppose that c1 waits for a lock that t has taken. HandOff promises c1 the lock within
+	// Suppose that c1 waits for a lock that t has taken. HandOff guarantees c1 the lock within
 	// handOffLimit of the end of t, just as after a release. So t must be withdrawn by then.
 	done := t.To + handOffLimit(p)
 	for _, d := range disturbances {
@@ -66,7 +67,7 @@ func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []h
 	done += x.TimerSlack
 	// The withdrawal may fail if it takes longer than the client keeps trying, if the client
 	// crashes, or if the store denies the client access.
-	if done-began > p.Promises.Withdraws || x.crashesBy(t, done) || !undisturbed(p.Denials, t.Client, t.From, done) {
+	if done-began > p.Oracle.Withdraws || x.crashesBy(t, done) || !undisturbed(p.Denials, t.Client, t.From, done) {
 		return index.Never
 	}
 	return done
@@ -83,14 +84,14 @@ type place struct {
 	index.Span
 	// call is the acquire.
 	call *index.Call
-	// "dead" is true if the client may have failed to remove the entry, for example because the
+	// dead is true if the client may have failed to remove the entry, for example because the
 	// client crashed. The other waiters then have to wait until the entry times out.
 	dead bool
 }
 
-// The method "places" returns the place of each acquire of l. Even a try has a place, because a try
+// places returns the place of each acquire of l. Even a try has a place, because a try
 // may join the queue after it has lost a race for the lock.
-func (x *checker) places(l *index.Lock, p *history.Params) []place {
+func (x *checker) places(l *index.Lock, p *timeline.Timeline) []place {
 	if known, ok := x.placesOf[l]; ok {
 		return known
 	}
@@ -98,13 +99,13 @@ func (x *checker) places(l *index.Lock, p *history.Params) []place {
 	// example, c0 has an entry at the time t. After t, the writer c1 calls acquire, and so queues
 	// behind c0. When c1 is granted the lock, the entry of c0 must be gone.
 	//
-	// Without the promise StrictOrder, c1 may jump the queue if it only tries, or if it waits with a
+	// Without the guarantee StrictOrder, c1 may jump the queue if it only tries, or if it waits with a
 	// time limit. A grant to such an acquire then proves nothing, and is ignored.
-	gone := x.WritersAfter(l, !p.Promises.StrictOrder)
+	gone := x.WritersAfter(l, !p.Oracle.StrictOrder)
 	disturbances := x.disturbances(p)
 	var all []place
 	for _, k := range l.Acquires {
-		// "left" is the time by which the acquire has left the queue. That is normally soon after
+		// left is the time by which the acquire has left the queue. That is normally soon after
 		// the call has ended. Leaving the queue is assumed to take as long as joining it.
 		left := k.Finished + timeToEnqueue(p, k.Client) + p.NoticeSlack + x.TimerSlack
 		// The client may fail to remove its entry by then if it has a slow link, or if the server was

@@ -1,4 +1,4 @@
-package promises
+package oraclerules
 
 import (
 	"fmt"
@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
 // noSpuriousRefusal checks that an acquire is not refused with the answer "held" if no client can
@@ -20,12 +20,10 @@ import (
 // A refusal is exempt if any other acquire was in progress or still in doubt, because that acquire
 // may have taken the lock without its caller's knowledge. refusalExemption has the other
 // exemptions.
-func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
-	switch {
-	case !p.Promises.GrantsFree:
-		return notApplicable("not promised: a free lock may be refused")
-	case p.Promises.Release == history.ReleaseProvesNothing:
-		return notApplicable("cannot be checked: a release proves nothing, so a lock is never known to be free")
+func (x *checker) noSpuriousRefusal(p *timeline.Timeline) {
+	if p.Promises.Release == history.ReleaseProvesNothing {
+		x.pass.Skip("cannot be checked: a release proves nothing, so a lock is never known to be free")
+		return
 	}
 	refused := 0
 	for _, l := range x.Locks {
@@ -35,7 +33,7 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 				// No other acquire or grant overlaps the acquire of g. So the lock was certainly
 				// free, and a refusal would have been a violation. The grant therefore counts as a
 				// case.
-				x.tally.Count(index.NotExempt)
+				x.pass.Tally.Count(index.NotExempt)
 			}
 		}
 		for _, t := range l.Attempts {
@@ -44,17 +42,17 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 				continue
 			}
 			refused++
-			if x.tally.Count(x.refusalExemption(busy, l, t, p)) {
+			if x.pass.Tally.Count(x.refusalExemption(busy, l, t, p)) {
 				x.wronglyRefused(l, t)
 			}
 		}
 	}
-	return x.result(first, "%s, none of a lock known to be free", humanize.Counted(refused, "refused acquire"))
+	x.pass.Held("%s, none of a lock known to be free", humanize.Counted(refused, "refused acquire"))
 }
 
 // refusalExemption returns why l may not have been free when it refused the acquire t, or NotExempt
 // if l was certainly free. w is the result of busyTimes for l.
-func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index.Call, p *history.Params) index.Exemption {
+func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index.Call, p *timeline.Timeline) index.Exemption {
 	switch {
 	case w.Overlapping(t.From, t.To) > 1:
 		// One of the intervals is that of t itself, so another grant or acquire overlaps t.
@@ -71,10 +69,10 @@ func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index
 // example, c0 releases the lock, and c1 is next in the queue but has not yet taken the lock. A lock
 // that declares Reserves may refuse a try by c2 at that moment, without naming a holder.
 //
-// The parameter "call" is the index of the event that began the acquire, and "ret" is the time at
+// The call parameter is the index of the event that began the acquire, and "ret" is the time at
 // which the acquire returned.
-func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *history.Params) bool {
-	if !p.Promises.Reserves {
+func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *timeline.Timeline) bool {
+	if !p.Oracle.Reserves {
 		return false
 	}
 	from := x.Events[call].Time()
@@ -87,7 +85,7 @@ func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *h
 // busyTimes returns the intervals in which l was requested or may have been held. Each grant has
 // one interval, and so has each acquire that failed or is in doubt. An interval begins when the
 // acquire was called.
-func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet {
+func (x *checker) busyTimes(l *index.Lock, p *timeline.Timeline) *index.IntervalSet {
 	w := new(index.IntervalSet)
 	// gone(t) is the time of the first grant to a writer that began its acquire after t. Whoever
 	// had the lock at the time t has certainly lost it by then.
@@ -133,6 +131,6 @@ func (x *checker) wronglyRefused(l *index.Lock, t *index.Call) {
 			last.Client, index.Text(last.Release.ReturnedAt()), last.ID)
 		events = append(events, last.Acquire.Ended, last.Release.Began)
 	}
-	x.violate(l.Name, t.To, t.To-t.From, events,
+	x.pass.Violate(l.Name, t.To, t.To-t.From, events,
 		"c%d was refused %s between %s and %s as held%s, but %s", t.Client, l.Name, index.Text(t.From), index.Text(t.To), by, why)
 }

@@ -1,8 +1,7 @@
-package promises
+package oraclerules
 
-// This file checks what a lock tells its clients. The property valid-answers covers what a lease
-// says about its own validity, and holder-answers covers what failed acquires and inspects say
-// about the holder.
+// This file checks that the lock's answers are exact. The property remaining-time covers how long a lease
+// says that it will last, and holder-answers covers what failed acquires and inspects say about the holder.
 
 import (
 	"cmp"
@@ -12,125 +11,32 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/limits"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// validAnswers checks what a lease answers when its holder asks whether it is still valid
-// (history.OpAsk). It must answer "valid" during the hold, and "not valid" afterwards. So both of
-// these answers are wrong:
-//
-//	hold     |==================|
-//	answer        "not valid"        "valid"
-//
-// A hold lasts until the holder is told that its lease has ended, and that notice may come up to
-// NoticeSlack late. So "not valid" is also accepted in the last NoticeSlack of a hold.
-//
-// An answer of "valid" includes how long the lease will last. If the lock promises Exact, that
-// remaining time is checked too.
-func (x *checker) validAnswers(p *history.Params) verdict.Property {
-	asked := 0
-	// For each grant ID, keep the latest event of a renewal so far, be it an invoke or a result.
-	renewed := map[int64]*history.Event{}
+// remainingTime checks how long a lease says that it will last, when its holder asks (history.OpAsk).
+func (x *checker) remainingTime(p *timeline.Timeline) {
+	renewed := map[int64]*history.Event{} // by grant ID: the latest invoke or result of a renewal
 	for i := range x.Events {
 		switch e := &x.Events[i]; {
 		case e.Op == history.OpRenew:
 			renewed[e.Grant] = e
 		case e.Op == history.OpAsk && e.TTL > 0:
-			// The answer is "valid", and e.TTL is the remaining time.
-			asked++
-			if !x.checkValid(i, x.ByGrant[e.Grant].Holds) && p.Promises.Exact && p.TTL > 0 {
-				x.checkRemaining(i, renewed[e.Grant], p)
-			}
-		case e.Op == history.OpAsk:
-			// The answer is "not valid".
-			asked++
-			x.checkInvalid(i, x.ByGrant[e.Grant].Holds, p.NoticeSlack)
+			x.pass.Tally.Count(index.NotExempt)
+			x.checkRemaining(i, renewed[e.Grant], p)
 		}
 	}
-	if asked == 0 {
-		return notApplicable("no lease was queried for its validity")
-	}
-	// Tally the answers that were judged. These are all answers except those that checkInvalid has
-	// already tallied as exempt.
-	x.tally[index.NotExempt] = asked - x.tally[index.ExemptCutShort] - x.tally[index.ExemptStalled]
-	return x.result(first, "%s about the validity of a lease, none wrong", humanize.Counted(asked, "answer"))
-}
-
-// wrongAnswer records a violation for event i, which is a wrong answer to a query of a lease's
-// validity. The parameter "cause" is the event that contradicts the answer, or -1. The parameter
-// "size" is the time by which the answer is wrong. The format and its arguments complete the
-// sentence "the lease said that it is ...".
-func (x *checker) wrongAnswer(i, cause int, size time.Duration, format string, args ...any) {
-	e := &x.Events[i]
-	x.violate(e.Lock, e.Time(), size, []int{x.ByGrant[e.Grant].Acquire.Ended, cause, i},
-		"c%d's lease of %s (grant %d) said at %s that it is %s",
-		e.Client, e.Lock, e.Grant, index.Text(e.Time()), fmt.Sprintf(format, args...))
-}
-
-// checkValid checks event i, a query that was answered with "valid", against the holds of its
-// grant. If the hold had ended before the query was made, checkValid records a violation and
-// returns true.
-func (x *checker) checkValid(i int, holds []*index.Hold) (wrong bool) {
-	e := &x.Events[i]
-	// The answer is about the last hold that had begun by the time of the query.
-	h := holds[0]
-	for _, resumed := range holds[1:] {
-		if resumed.From <= e.Time() {
-			h = resumed
-		}
-	}
-	end := h.Known        // when the holder certainly knew that the hold had ended
-	since := e.Earliest() // the earliest time to which the answer can refer
-	if h.EndOp == history.OpRelease {
-		// A lease may still answer "valid" while its release is in progress.
-		end = h.Grant.Release.ReturnedAt()
-	}
-	if end < since {
-		reason := map[history.Op]string{
-			history.OpExpire:  "by its holder's clock",
-			history.OpLost:    "reported lost",
-			history.OpRelease: "released",
-		}
-		x.wrongAnswer(i, h.Ended, since-end, "valid for %s, but it ended at %s (%s)",
-			index.Text(e.TTL), index.Text(end), cmp.Or(reason[h.EndOp], h.EndOp.String()))
-	}
-	return end < since
-}
-
-// checkInvalid checks event i, a query that was answered with "not valid", against the holds of its
-// grant. It records a violation if a hold had begun before the query, and went on after the answer
-// for longer than the duration "slack". Time in which the client was paused does not count toward
-// that duration.
-func (x *checker) checkInvalid(i int, holds []*index.Hold, slack time.Duration) {
-	e := &x.Events[i]
-	for _, h := range holds {
-		to := min(h.To, x.End)
-		until := index.Text(h.To)
-		if h.Ended < 0 {
-			until = "the end of the run"
-		}
-		switch {
-		case h.From > e.Earliest() || h.To <= e.Time()+slack:
-			// This hold began after the query or ended in time, so it agrees with the answer.
-		case x.End <= e.Time()+slack:
-			x.tally.Count(index.ExemptCutShort)
-		case to <= x.Deadline(h.Client, e.Time(), slack):
-			x.tally.Count(index.ExemptStalled)
-		default:
-			x.wrongAnswer(i, h.Ended, to-e.Time(), "not valid, but its holder considered it valid until %s", until)
-		}
-	}
+	x.pass.Held("no lease claimed more time than it had")
 }
 
 // checkRemaining checks that event i, a query that was answered with "valid", does not report more
 // remaining time than the lease can have. renewal is the latest invoke or result of a renewal
 // before the query, or nil if there is none.
-func (x *checker) checkRemaining(i int, renewal *history.Event, p *history.Params) {
+func (x *checker) checkRemaining(i int, renewal *history.Event, p *timeline.Timeline) {
 	e := &x.Events[i]
 	last := cmp.Or(renewal, x.ByGrant[e.Grant].Acquire.Result)
 	// A new or just renewed lease lasts for at most one ttl, plus margins such as for clock drift.
-	limit := limits.LongestOwnLease(p)
+	limit := longestOwnLease(p)
 	// Subtract the time that has passed since the last renewal returned, or since the acquire
 	// returned if there was no renewal. Subtract nothing while a renewal is in progress, because it
 	// may have extended the lease just now.
@@ -140,18 +46,16 @@ func (x *checker) checkRemaining(i int, renewal *history.Event, p *history.Param
 	// A lease that is valid but does not know for how long is recorded with a remaining time of 1
 	// ns. So always accept that value.
 	if e.TTL > max(limit, 1) {
-		x.wrongAnswer(i, -1, e.TTL-limit, "valid for %s, which should be at most %s: it was last extended no later than %s",
-			index.Text(e.TTL), index.Text(limit), index.Text(last.Time()))
+		x.pass.Violate(e.Lock, e.Time(), e.TTL-limit, []int{x.ByGrant[e.Grant].Acquire.Ended, i},
+			"c%d's lease of %s (grant %d) said at %s that it is valid for %s, which should be at most %s: it was last extended no later than %s",
+			e.Client, e.Lock, e.Grant, index.Text(e.Time()), index.Text(e.TTL), index.Text(limit), index.Text(last.Time()))
 	}
 }
 
 // holderAnswers checks what failed acquires and inspects report about the holder of a lock: whether
 // there is a holder, the holder's token, and how long the holder's lease may still last. Whether
-// they name the right client is checked by lockLinearizability.
-func (x *checker) holderAnswers(p *history.Params) verdict.Property {
-	if !p.Promises.Exact {
-		return notApplicable("not promised: answers about the holder may be wrong")
-	}
+// they name the right client is checked by the property lock-linearizability.
+func (x *checker) holderAnswers(p *timeline.Timeline) {
 	disturbances := x.disturbances(p)
 	checked := 0
 	for _, k := range x.Calls {
@@ -162,7 +66,7 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 			continue
 		}
 		if x.DamagedDuring(k.Lock, k.From, k.To) {
-			x.tally.Count(index.ExemptTampered)
+			x.pass.Tally.Count(index.ExemptTampered)
 			continue
 		}
 		checked++
@@ -174,25 +78,26 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 		// was found.
 		switch {
 		case wrong != "" || ret.Phase == history.OK || ret.Held:
-			x.tally.Count(index.NotExempt)
+			x.pass.Tally.Count(index.NotExempt)
 		case !undisturbed(disturbances, k.Client, k.From, k.To):
 			// The call only returned an error, which a fault may have caused.
-			x.tally.Count(index.ExemptDisturbed)
+			x.pass.Tally.Count(index.ExemptDisturbed)
 		case ret.Requests == 0:
 			// The call only returned an error, which a slow server may have caused. The executor
 			// marks a call during which the server was slow by recording 0 as its number of
 			// requests.
-			x.tally.Count(index.ExemptNotMeasured)
+			x.pass.Tally.Count(index.ExemptNotMeasured)
 		}
 		if wrong != "" {
-			x.violate(k.Lock, k.To, k.To-k.From, []int{k.Began, k.Ended, proof},
+			x.pass.Violate(k.Lock, k.To, k.To-k.From, []int{k.Began, k.Ended, proof},
 				"c%d's %v of %s (%s-%s) %s", k.Client, k.Op, k.Lock, index.Text(k.From), index.Text(k.To), wrong)
 		}
 	}
 	if checked == 0 {
-		return notApplicable("no acquire was refused and no lock was inspected")
+		x.pass.Skip("no acquire was refused and no lock was inspected")
+		return
 	}
-	return x.result(first, "%s about the holder of a lock, none wrong", humanize.Counted(checked, "answer"))
+	x.pass.Held("%s about the holder of a lock, none wrong", humanize.Counted(checked, "answer"))
 }
 
 // checkWaitLimit checks the reason that the call k gave for failing. The wait limit of an acquire is
@@ -205,33 +110,33 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 //
 // The result "wrong" describes the mistake, and is "" if there is none. The result "proof" is the
 // event of the grant that contradicts the answer, or -1.
-func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
+func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *timeline.Timeline) (wrong string, proof int) {
 	ret := k.Result
 	limited := x.ReachedLimit(k)
-	// The variable "reported" is true if k meets the second rule. k must say that the lock is held,
+	// reported is true if k meets the second rule. k must say that the lock is held,
 	// and normally also that k definitely failed. If any client was disturbed during the call, k may
 	// leave its outcome in doubt.
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
 	// An acquire can be expected to know that the lock is held only if it sent requests, waited long
 	// enough for a reply, and was undisturbed.
-	sawHolder := ret.Requests > 0 && k.To-k.From >= limits.WaitToSeeHolder(p.TTL) &&
+	sawHolder := ret.Requests > 0 && k.To-k.From >= waitToSeeHolder(p.TTL) &&
 		undisturbed(disturbances, k.Client, k.From, k.To)
 	switch {
 	case ret.TimedOut && !limited:
 		return "reported its wait limit before reaching it" + index.DetailSuffix(ret.Detail), -1
 	case !limited || reported || !sawHolder:
 		return "", -1
-	case slowLink(p, k.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
+	case slowLink(p, k.Client), p.Reconnect > cmp.Or(p.Oracle.MaxRoundTrip, history.Forever):
 		// An acquire may have written to the store, for example to join the queue of waiters. It can
 		// report a definite failure only after it has undone those writes. If its requests or its
-		// reconnects are slower than the lock promises to cope with, it may have had no time for
+		// reconnects are slower than the lock guarantees to cope with, it may have had no time for
 		// that.
 		return "", -1
 	}
 	l := x.ByName[k.Lock]
 	// Look for a grant that kept k out until k returned. The grant must have begun well before k
 	// did, because k's client may not yet have heard of a more recent grant.
-	g := x.heldThroughout(l, l.GrantsBefore(k.From), k.From-limits.HeldBeforeWait(p.TTL), k.To)
+	g := x.heldThroughout(l, l.GrantsBefore(k.From), k.From-heldBeforeWait(p.TTL), k.To)
 	if g != nil && g.Mode.Excludes(k.Mode) {
 		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s",
 			g.Client, g.ID, index.DetailSuffix(ret.Detail)), g.Acquire.Ended
@@ -240,7 +145,7 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 }
 
 // heldThroughout returns a grant that certainly held l during all of [from, to], or nil if it finds
-// none. The caller is checking the answer of some call, and the parameter "known" is the number of
+// none. The caller is checking the answer of some call, and the parameter known is the number of
 // grants of l that had returned when that call began. Only the last four of those grants are
 // examined. Overlooking an older grant may hide a violation, but cannot invent one.
 func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duration) *index.Grant {
@@ -255,12 +160,12 @@ func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duratio
 // checkHolder checks what k reported about the holder. k is an inspect, or an acquire that has
 // definitely failed. The result "wrong" describes the mistake, and is "" if there is none. "proof"
 // is the event of the grant that contradicts the answer, or -1.
-func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
+func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p *timeline.Timeline) (wrong string, proof int) {
 	ret := k.Result
 	refused := k.Op == history.OpAcquire
 	l := x.ByName[k.Lock]
 	known := l.GrantsBefore(k.From)
-	longest := limits.LongestReportedLease(p)
+	longest := longestReportedLease(p)
 	switch {
 	case refused && ret.Unsure:
 		return "reported a definite failure although one of its writes may still be applied" + index.DetailSuffix(ret.Detail), -1
@@ -332,3 +237,34 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 	}
 	return "", -1
 }
+
+// longestReportedLease applies when a lock tells a client how much is left of another client's
+// lease, for example in the error of a refused acquire. It is the longest time that the lock may
+// report.
+//
+// The limit is the ttl plus margins. Two clocks are involved, the holder's and the caller's, and
+// each may drift by p.MaxDrift() during one ttl. p.NoticeSlack is how late a holder may learn that
+// its lease has ended.
+func longestReportedLease(p *timeline.Timeline) time.Duration {
+	return p.TTL + 2*p.MaxDrift() + p.NoticeSlack
+}
+
+// longestOwnLease applies when a holder asks how much is left of its own lease. It is the longest
+// time that the lock may report right after a grant or renewal.
+//
+// For a later report, the checker lowers the limit by the true time that has passed since then. But
+// the holder measures that time on its own clock, which may run slow, and so may report too much.
+// The limit therefore has one more p.MaxDrift() than longestReportedLease.
+func longestOwnLease(p *timeline.Timeline) time.Duration {
+	return longestReportedLease(p) + p.MaxDrift()
+}
+
+// waitToSeeHolder is how long an acquire must have waited before it is expected to know that the
+// lock is held. A shorter wait may have ended before the first reply came.
+func waitToSeeHolder(ttl time.Duration) time.Duration { return ttl / 4 }
+
+// heldBeforeWait applies to an acquire that times out, and that should then report that the lock is
+// held. For example, c1's acquire times out while c0 holds the lock. The checker requires that
+// report only if c0 got the lock at least heldBeforeWait before c1's acquire began, because c1 may
+// not yet have heard of a more recent grant.
+func heldBeforeWait(ttl time.Duration) time.Duration { return ttl / 2 }

@@ -1,12 +1,6 @@
-// Package symptomtext has the words in which a finding tells of each kind of symptom: a title, and
-// advice for the author of the lock. Begin with [Describe].
-package symptomtext
+package verdict
 
-import (
-	"cmp"
-
-	"github.com/lockproof/lockproof/linearizability/verdict"
-)
+import "cmp"
 
 // A Description has the words that reports use for a kind of symptom. A report groups the probes
 // that show the same problem into one finding.
@@ -27,113 +21,113 @@ type Description struct {
 
 // Describe returns the words for k. A kind without a description of its own, as most broken
 // promises are, gets a generic description that names the kind.
-func Describe(k verdict.SymptomKind) Description {
+func (k SymptomKind) Describe() Description {
 	return cmp.Or(descriptions[k], Description{Title: "The lock violates " + string(k), Effect: "violates " + string(k)})
 }
 
-var descriptions = map[verdict.SymptomKind]Description{
-	verdict.TwoHolders: {Title: "Two holders", Effect: "gives two holders"},
-	verdict.NeverTold: {
+var descriptions = map[SymptomKind]Description{
+	TwoHolders: {Title: "Two holders", Effect: "gives two holders"},
+	NeverTold: {
 		Title:  "A holder that lost the lock never gets the loss signal",
 		Effect: "gives no loss signal",
 	},
-	verdict.ToldLate: {
+	ToldLate: {
 		Title:  "A holder is told of its loss more than a lease too late",
 		Effect: "delays the loss signal",
 	},
-	verdict.StaleToken: {
+	StaleToken: {
 		Title:      "A holder whose lease has ended has the higher token",
 		Effect:     "gives a stale holder the higher token",
 		NamesCause: true,
 	},
-	verdict.Unreplicated: {
+	Unreplicated: {
 		Title:      "The lock is granted before a replica has it",
 		Effect:     "gives a grant that no replica has",
 		NamesCause: true,
 	},
-	verdict.LeaseLost: {Title: "A valid lease ends", Effect: "ends a valid lease"},
-	verdict.ExpiredGrant: {
+	LeaseLost: {Title: "A valid lease ends", Effect: "ends a valid lease"},
+	ExpiredGrant: {
 		Title:      "A waiter is granted a lease that has already expired",
 		Effect:     "grants an expired lease",
 		NamesCause: true,
 	},
-	verdict.Stuck:         {Title: "The lock is stuck", Effect: "leaves the lock stuck"},
-	verdict.NotFreed:      {Title: "A released lock stays held", Effect: "keeps a released lock held"},
-	verdict.MissedRelease: {Title: "A waiter misses the release", Effect: "misses the release"},
-	verdict.NoWait: {
+	Stuck:         {Title: "The lock is stuck", Effect: "leaves the lock stuck"},
+	NotFreed:      {Title: "A released lock stays held", Effect: "keeps a released lock held"},
+	MissedRelease: {Title: "A waiter misses the release", Effect: "misses the release"},
+	NoWait: {
 		Title:      "A blocking acquire gives up at once",
 		Effect:     "makes a blocking acquire give up at once",
 		NamesCause: true,
 	},
-	verdict.CallHangs:        {Title: "A call never returns", Effect: "leaves a call hanging"},
-	verdict.CallFails:        {Title: "A call fails", Effect: "makes a call fail"},
-	verdict.RequestsContinue: {Title: "Requests go on for a released lock", Effect: "leaves requests running"},
-	verdict.ReplicaFails:     {Title: "A replica fails", Effect: "makes a replica fail"},
-	verdict.LateWork:         {Title: "A replica works without the lock", Effect: "lets a replica work without the lock"},
-	verdict.Overwrite:        {Title: "A valid lease is overwritten", Effect: "overwrites a valid lease"},
-	verdict.TokenOrder: {
+	CallHangs:        {Title: "A call never returns", Effect: "leaves a call hanging"},
+	CallFails:        {Title: "A call fails", Effect: "makes a call fail"},
+	RequestsContinue: {Title: "Requests go on for a released lock", Effect: "leaves requests running"},
+	ReplicaFails:     {Title: "A replica fails", Effect: "makes a replica fail"},
+	LateWork:         {Title: "A replica works without the lock", Effect: "lets a replica work without the lock"},
+	Overwrite:        {Title: "A valid lease is overwritten", Effect: "overwrites a valid lease"},
+	TokenOrder: {
 		Title:  "A later holder's token is not greater",
 		Effect: "gives a token that is not greater",
 	},
-	verdict.LockLinearizability: {
+	LockLinearizability: {
 		Title:  "The lock's responses contradict each other",
 		Effect: "gives responses that contradict each other",
 	},
-	verdict.StaleHolder: {
+	StaleHolder: {
 		Title:      "A holder keeps using a lease that has ended",
 		Effect:     "leaves a stale holder",
 		NamesCause: true,
 		Advice: "A paused or cut-off holder overlaps the next one. " +
 			"If that is unsafe, check fencing tokens at the protected resource.",
 	},
-	verdict.SharedByThreads: {
+	SharedByThreads: {
 		Title:      "Threads of one client do not exclude each other",
 		Effect:     "lets two threads in",
 		NamesCause: true,
 		Advice:     "Give each thread its own client, or put a local mutex in front of the lock.",
 	},
-	verdict.LeaseDropped: {
+	LeaseDropped: {
 		Title:      "A brief fault costs the holder its lease",
 		Effect:     "costs the holder its lease",
 		NamesCause: true,
 		Advice:     "Retry a renewal that fails, until the lease ends.",
 	},
-	verdict.Blocked: {
+	Blocked: {
 		Title:  "A brief fault blocks the lock for a lease",
 		Effect: "blocks the lock for a lease",
 		Advice: "After an error, find out whether the request was applied, and finish or undo it.",
 	},
-	verdict.ShortLease: {
+	ShortLease: {
 		Title:      "The lease is shorter than the ttl",
 		Effect:     "shortens the lease",
 		NamesCause: true,
 		Advice: "Check the unit and the rounding of the expiry that is sent to the server. " +
 			"If the library ignores the ttl, give its own lease with --ttl.",
 	},
-	verdict.StaleRenewal: {
+	StaleRenewal: {
 		Title:      "A renewal succeeds after another client has held the lock",
 		Effect:     "renews a lost lease",
 		NamesCause: true,
 		Advice:     "Renew only if the lock still names this lease, in one atomic request. Otherwise report the loss.",
 	},
-	verdict.LostAfterRelease: {
+	LostAfterRelease: {
 		Title:      "The loss signal comes after a successful release",
 		Effect:     "signals a loss after the release",
 		NamesCause: true,
 		Advice:     "Stop the renewals before the release, and ignore the result of one that is under way.",
 	},
-	verdict.RanTwice: {
+	RanTwice: {
 		Title:  "A task runs twice",
 		Effect: "makes a task run twice",
 		Advice: "Claim a task in one atomic request, run it only if that succeeds, and renew the claim meanwhile. " +
 			"Keep the claim of a periodic job after the work.",
 	},
-	verdict.TaskLost: {
+	TaskLost: {
 		Title:  "A task is lost",
 		Effect: "loses a task",
 		Advice: "Keep a task in the store until it is done, and return it to the queue when its claim expires.",
 	},
-	verdict.TakesNoTasks: {
+	TakesNoTasks: {
 		Title:  "A replica takes no more tasks",
 		Effect: "stops a replica from taking tasks",
 		Advice: "After an error, reconnect and go on, or exit so that a supervisor starts a new process. " +
