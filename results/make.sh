@@ -60,6 +60,15 @@ redisson() (
 		measure tune --backend redis --subject 'exec:java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx64m -cp .:lib/* Adapter' $needs
 )
 
+# client_go ARGUMENTS: measures on Kubernetes, in a directory that has the adapter client-go/adapter.
+client_go() (
+	cd "$work" && { [ -d client-go ] || ./locksim init go client-go; } &&
+		cp "$root/adapters/libraries/client-go/main.go" client-go &&
+		GOWORK=off go -C client-go get k8s.io/client-go@v0.37.4 &&
+		GOWORK=off go -C client-go build -mod=mod -o adapter main.go &&
+		measure "$@" --backend kubernetes
+)
+
 # killed_job: from SIGKILL of a job under lockrun to the next grant.
 killed_job() {
 	mkdir -p "$work/new/lockbench/killed-job" &&
@@ -71,7 +80,7 @@ needs="--max-failover 15s --survive 5s"
 make_one() {
 	case $name in
 	headline) headline ;;
-	tune-client-go) measure tune --backend kubernetes --subject lib:client-go $needs ;;
+	tune-client-go) client_go tune --subject exec:client-go/adapter $needs ;;
 	tune-redisson) redisson ;;
 	tune-dynamodb) measure tune --backend dynamodb $needs ;;
 	acquire-latency) measure acquire --cases uncontended,reacquire,hand-off --latency 0,5ms,20ms,50ms ;;
@@ -79,6 +88,7 @@ make_one() {
 	acquire-*) measure acquire --backend "${name#acquire-}" ;;
 	failover-nats) measure failover --failures crash,partition,partition-replies,pause ;;
 	failover-latency) measure failover --failures crash --latency 0,50ms,150ms --duration 2m ;;
+	peers-kubernetes) client_go peers --subject 'exec:client-go/adapter --defaults' ;;
 	peers-*) measure peers --backend "${name#peers-}" ;;
 	killed-job) killed_job ;;
 	*) echo "there is no $name; there are $(echo $all)" && return 3 ;;

@@ -112,7 +112,11 @@ jobs:
           done
       - name: Probe an adapter and an application on kind
         run: |
-          locksim probe --backend kind --subject lib:client-go --ttl 3s --only A.acquire --out runs/adapter
+          locksim init go client-go
+          cp adapters/libraries/client-go/main.go client-go
+          GOWORK=off go -C client-go get k8s.io/client-go@v0.37.4
+          GOWORK=off go -C client-go build -mod=mod -o adapter main.go
+          locksim probe --backend kind --subject exec:client-go/adapter --ttl 3s --only A.acquire --out runs/adapter
           # shellcheck disable=SC2016
           locksim probe --backend kind --ttl 2s --work '^tick' --only leader/0/partition --out runs/application -- \
             lockrun --backend kubernetes --lock '{lock}' --ttl 2s -- sh -c 'while sleep 0.1; do echo tick; done'

@@ -36,6 +36,7 @@ import (
 func TestKind(t *testing.T) {
 	slow.Test(t)
 	kubeconfig := startAPIServer(t)
+	adapter := require.Adapter(t, "client-go")
 	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.URL.Path, "/containers/") {
 			w.WriteHeader(http.StatusNotFound)
@@ -51,6 +52,7 @@ func TestKind(t *testing.T) {
 		env.Setenv(local.DockerVariable, "")
 		env.Setenv("DOCKER_HOST", "tcp://"+engine.Listener.Addr().String())
 		env.Setenv("CLUSTER", kubeconfig)
+		env.Setenv("ADAPTER", adapter)
 		return err
 	}
 	testscript.Run(t, params)

@@ -1,10 +1,12 @@
 package e2e_test
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/libraries/adapter"
 	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/servers/sdk"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/lock"
@@ -34,19 +37,17 @@ func TestMain(m *testing.M) {
 
 var librarySettings = subject.Settings{TTL: 3 * time.Second, RenewEvery: time.Second, PollEvery: 200 * time.Millisecond, RequestTimeout: time.Second}
 
-// startClients starts a server and two clients of a library.
-func startClients(t *testing.T, l libraries.Library) (clients [2]*program.Client) {
-	require.Enabled(t, l.Backend)
+// startClients starts a server and two clients of the adapter that command runs.
+func startClients(t *testing.T, backendName string, command ...string) (clients [2]*program.Client) {
+	require.Enabled(t, backendName)
 	const namespace = "lockproof-libraries"
-	server, err := sdk.Backend(t, l.Backend).Open(t.Context(), backend.Options{Namespace: namespace})
+	server, err := sdk.Backend(t, backendName).Open(t.Context(), backend.Options{Namespace: namespace})
 	must(t, err)
 	t.Cleanup(func() { must(t, server.Close()) })
 	conn, err := server.Connect(t.Context(), 0, server.Address(0))
 	must(t, err)
 	conn.Close()
-	self, err := os.Executable()
-	must(t, err)
-	s, err := world.Command(t.Context(), l.Name, self, l.Name)
+	s, err := world.Command(t.Context(), "library", command...)
 	must(t, err)
 	for i := range clients {
 		process, err := live.StartProcess(s.Program.Command)
@@ -63,14 +64,25 @@ func startClients(t *testing.T, l libraries.Library) (clients [2]*program.Client
 }
 
 func TestLibraries(t *testing.T) {
+	self, err := os.Executable()
+	must(t, err)
 	for _, l := range libraries.All() {
-		t.Run(strings.TrimPrefix(l.Name, scenario.LibraryPrefix), func(t *testing.T) {
-			clients := startClients(t, l)
-			clients[1].SetClock(protocol.ClockSkew{Wall: int64(time.Hour)})
-			t.Run("exclusion", func(t *testing.T) { testExclusion(t, clients[0], clients[1]) })
-			t.Run("many locks", func(t *testing.T) { testManyLocks(t, clients[0], clients[1]) })
-		})
+		t.Run(strings.TrimPrefix(l.Name, scenario.LibraryPrefix), func(t *testing.T) { testAdapter(t, l.Backend, self, l.Name) })
 	}
+}
+
+func TestClientGoAdapter(t *testing.T) {
+	slow.Test(t)
+	adapter := require.Adapter(t, "client-go")
+	t.Run("settings", func(t *testing.T) { testClientGoSettings(t, adapter) })
+	testAdapter(t, "kubernetes", adapter)
+}
+
+func testAdapter(t *testing.T, backendName string, command ...string) {
+	clients := startClients(t, backendName, command...)
+	clients[1].SetClock(protocol.ClockSkew{Wall: int64(time.Hour)})
+	t.Run("exclusion", func(t *testing.T) { testExclusion(t, clients[0], clients[1]) })
+	t.Run("many locks", func(t *testing.T) { testManyLocks(t, clients[0], clients[1]) })
 }
 
 // A lock excludes another client and a second acquire by its own, for longer than a ttl.
@@ -119,16 +131,29 @@ func testManyLocks(t *testing.T, holder, waiter *program.Client) {
 	waiters.Wait()
 }
 
-func TestLibrariesClientGoSettings(t *testing.T) {
-	l, err := libraries.Find("lib:client-go")
-	must(t, err)
-	for renew, want := range map[time.Duration]string{
-		2 * time.Second: "LeaseDuration 15s, RenewDeadline 10s, RetryPeriod 2s, with ReleaseOnCancel",
-		5 * time.Second: "LeaseDuration 15s, RenewDeadline 7s, RetryPeriod 5s, with ReleaseOnCancel",
+// The first line of the adapter's log has its configuration, or says why the settings allow none.
+func testClientGoSettings(t *testing.T, adapter string) {
+	for _, c := range []struct {
+		ttl, renewEvery time.Duration
+		flags, want     string
+	}{
+		{15 * time.Second, 2 * time.Second, "", "LeaseDuration 15s, RenewDeadline 10s, RetryPeriod 2s, with ReleaseOnCancel"},
+		{15 * time.Second, 5 * time.Second, "", "LeaseDuration 15s, RenewDeadline 7s, RetryPeriod 5s, with ReleaseOnCancel"},
+		{15 * time.Second, 5 * time.Second, "--defaults", "LeaseDuration 15s, RenewDeadline 10s, RetryPeriod 2s, with ReleaseOnCancel"},
+		{2500 * time.Millisecond, time.Second, "", "whole seconds"},
+		{3 * time.Second, 2 * time.Second, "", "rejects RetryPeriod 2s"},
 	} {
-		if got := l.DescribeSettings(subject.Settings{TTL: 15 * time.Second, RenewEvery: renew}); got != want {
-			t.Errorf("got %q, want %q", got, want)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		cmd := exec.CommandContext(ctx, adapter, strings.Fields(c.flags)...)
+		stdin, stdinErr := cmd.StdinPipe()
+		stderr, stderrErr := cmd.StderrPipe()
+		must(t, errors.Join(stdinErr, stderrErr, cmd.Start()))
+		fmt.Fprintf(stdin, `{"type":"init","id":1,"protocol":1,"settings":{"ttl_ns":%d,"renew_every_ns":%d}}`+"\n", c.ttl, c.renewEvery)
+		if line, err := bufio.NewReader(stderr).ReadString('\n'); !strings.Contains(line, c.want) {
+			t.Errorf("got %q (%v), want %q", line, err, c.want)
 		}
+		cancel()
+		_ = cmd.Wait() // it was killed, or has rejected the settings
 	}
 }
 
@@ -140,8 +165,6 @@ func TestLibrariesValidateSettings(t *testing.T) {
 	}{
 		{"lib:etcd-mutex", time.Second, time.Millisecond, "at least 2s"},
 		{"lib:etcd-mutex", 2500 * time.Millisecond, time.Second, "whole seconds"},
-		{"lib:client-go", 2500 * time.Millisecond, time.Second, "whole seconds"},
-		{"lib:client-go", 3 * time.Second, 2 * time.Second, "rejects RetryPeriod 2s"},
 	} {
 		l, err := libraries.Find(c.name)
 		must(t, err)

@@ -140,7 +140,7 @@ Tune measures a ttl of 2s, predicts which one meets the needs, and measures that
 too. A setting takes about eight times its ttl, and the final trial three.
 With --survive, the final trial repeats each outage 30 times and takes 45 ttl.`,
 		Example: `  lockbench tune --max-failover 15s --survive 5s
-  lockbench tune --backend kubernetes --subject lib:client-go --ttl 15s
+  lockbench tune --backend etcd --subject lib:etcd-mutex --ttl 15s
   lockbench tune --backend sim --survive 1m --latency 30ms`,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {

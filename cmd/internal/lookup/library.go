@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/models"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // librarySubject returns a lib:NAME subject. It needs no trust, because its program is [Full].
@@ -26,15 +27,18 @@ func librarySubject(ctx context.Context, name, backendName string, defaults bool
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("subject %s needs %w", name, err)
 	}
-	command, describe := []string{full, "adapter", name}, l.DescribeSettings
+	command := []string{full, "adapter", name}
 	if defaults {
-		command, describe = []string{full, "adapter", libraries.DefaultsFlag, name}, l.DescribeDefaults
+		command = []string{full, "adapter", libraries.DefaultsFlag, name}
 	}
 	s, err := world.Command(ctx, name, command...)
 	if err != nil {
 		return s, err
 	}
-	s.ValidateSettings, s.DescribeSettings = l.ValidateSettings, describe
+	s.ValidateSettings = l.ValidateSettings
+	if defaults {
+		s.DescribeSettings = func(subject.Settings) string { return l.Defaults }
+	}
 	return s, nil
 }
 

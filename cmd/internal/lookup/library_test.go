@@ -6,7 +6,10 @@ import (
 )
 
 func TestLibrarySubjectErrors(t *testing.T) {
-	for name, want := range map[string]string{"lib:nope": "the libraries are lib:redsync", "lib:redsync": "needs --backend redis, not nats"} {
+	for name, want := range map[string]string{
+		"lib:nope": "the libraries are lib:redsync", "lib:redsync": "needs --backend redis, not nats",
+		"lib:client-go": "build its adapter as adapters/libraries/README.md says",
+	} {
 		if _, err := Subject(t.Context(), name, "nats", false, Untrusted); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", name, err, want)
 		}
@@ -14,7 +17,7 @@ func TestLibrarySubjectErrors(t *testing.T) {
 }
 
 func TestPeers(t *testing.T) {
-	for backend, want := range map[string]string{"redis": "lib:redsync lib:redislock", "nats": "natslock", "dynamodb": ""} {
+	for backend, want := range map[string]string{"redis": "lib:redsync lib:redislock", "nats": "natslock", "dynamodb": "", "kubernetes": ""} {
 		if got := strings.Join(Peers(backend), " "); got != want {
 			t.Errorf("Peers(%q) = %q, want %q", backend, got, want)
 		}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // advise picks the best of the measured settings, confirms its figures in a final trial, and
@@ -57,9 +56,6 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	// paste into a configuration.
 	for _, u := range best.uses {
 		t.Settings = append(t.Settings, u.Settings)
-	}
-	if describe := t.c.Subject.DescribeSettings; describe != nil {
-		t.Settings = append(t.Settings, describe(subject.Settings{TTL: best.ttl, RenewEvery: best.renew}))
 	}
 	// If the user stated no needs, the answer describes the setting without recommending it.
 	verb := "With "

@@ -131,8 +131,8 @@ func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 	targets := map[string]bench.Target{"did not survive an outage (disconnect)": losesLock, "a failover took": failsOverLate}
 	for want, target := range targets {
 		starts, target.Progress = 0, progress
-		target.Subject.DescribeSettings = func(subject.Settings) string { return "settings" }
 		c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
+		c.Uses = func(_, _ time.Duration) []bench.Use { return []bench.Use{{Name: "a", Settings: "settings"}} }
 		r := must(t)(bench.Tune(t.Context(), c))
 		wantText(t, r.Answer, want)
 		if !r.Failed || r.Settings != nil || r.Cells[0].Remark != result.Refuted {
@@ -150,10 +150,11 @@ func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
 	wantText(t, must(t)(bench.Tune(t.Context(), c)).Answer, "No advice")
 }
 
-func TestTuneNamesTheLibrarysSettings(t *testing.T) {
-	target := reference(t)
-	target.Subject.DescribeSettings = func(s subject.Settings) string { return "Lease " + s.TTL.String() + ", Beat " + s.RenewEvery.String() }
-	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}}))
+func TestTuneNamesTheSettingsOfAUse(t *testing.T) {
+	uses := func(ttl, renew time.Duration) []bench.Use {
+		return []bench.Use{{Name: "a", Settings: "Lease " + ttl.String() + ", Beat " + renew.String()}}
+	}
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), TTLs: []time.Duration{30 * s}, Uses: uses}))
 	if !slices.Equal(r.Settings, []string{"Lease 30s, Beat 10s"}) {
 		t.Error(r.Settings)
 	}

@@ -4,7 +4,6 @@
   title: client-go leader election
   library: {adapter: client-go, registry: go, name: k8s.io/client-go, backend: kubernetes}
   version: {number: v0.37.4}
-  subject: lib:client-go
   # Candidates compare renewal times in whole seconds, which takes up to a second off the lease. With 3s, each
   # renewal is in a second of its own.
   ttl: 3s

@@ -8,9 +8,6 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/go-logr/logr"
-	"k8s.io/klog/v2"
-
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -26,9 +23,6 @@ func Run(l libraries.Library, defaults bool) {
 		serve(l, "github.com/bsm/redislock", defaults, redislockAdapter)
 	case "lib:etcd-mutex":
 		serve(l, "go.etcd.io/etcd/client/v3", defaults, etcdMutexAdapter)
-	case "lib:client-go":
-		klog.SetLogger(logr.Discard())
-		serve(l, "k8s.io/client-go", defaults, clientGoAdapter)
 	case "lib:pg-advisory":
 		serve(l, "github.com/jackc/pgx/v5", defaults, pgAdvisoryAdapter)
 	}

@@ -1,9 +1,20 @@
-package adapter
+//go:build ignore
+
+// Command client-go adapts the leader election of k8s.io/client-go, on a Lease.
+//
+// LeaseDuration is the ttl, and RetryPeriod is the renewal interval. With the argument --defaults, RetryPeriod is
+// instead that of Kubernetes' own components, in proportion to the ttl. Use that for a comparison with other locks.
+package main
 
 import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"flag"
+	"fmt"
+	"log"
+	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,25 +23,69 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
+	"k8s.io/klog/v2"
 
-	"github.com/lockproof/lockproof/adapters/go/lockproof"
-	"github.com/lockproof/lockproof/internal/servers/libraries"
+	"adapter/lockproof"
 )
 
-// A candidate polls every 1 to 2.2 times RetryPeriod, so poll_every does not apply.
-func electionConfig(ttl, renewEvery time.Duration, lock resourcelock.Interface) leaderelection.LeaderElectionConfig {
+var defaults = flag.Bool("defaults", false, "ignore the renewal interval, and retry as Kubernetes' own components do")
+
+func main() {
+	flag.Parse()
+	log.SetFlags(0)
+	klog.SetLogger(klog.Logger{}) // client-go logs every attempt
+	lockproof.RunMany(newAdapter)
+}
+
+// name returns the name of the library, with the version that is linked into this program.
+func name() string {
+	const library = "client-go leader election"
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, m := range info.Deps {
+			if m.Path == "k8s.io/client-go" {
+				return library + " " + m.Version
+			}
+		}
+	}
+	return library
+}
+
+// electionConfig returns a configuration without a lock. A candidate polls every 1 to 2.2 times RetryPeriod,
+// so poll_every does not apply.
+//
+// The library has no defaults. Kubernetes' own components use a LeaseDuration of 15s, a RenewDeadline of 10s and a
+// RetryPeriod of 2s, and RenewDeadline keeps that ratio. A leader gives up RetryPeriod + RenewDeadline after its
+// last renewal, so a longer RetryPeriod shortens RenewDeadline, to keep their margin of a fifth of the lease.
+func electionConfig(s lockproof.Settings) leaderelection.LeaderElectionConfig {
+	retryPeriod := s.RenewEvery
+	if *defaults {
+		retryPeriod = s.TTL * 2 / 15
+	}
 	return leaderelection.LeaderElectionConfig{
-		Lock: lock, LeaseDuration: ttl, RenewDeadline: libraries.RenewDeadline(ttl, renewEvery),
-		RetryPeriod: renewEvery, ReleaseOnCancel: true,
+		LeaseDuration: s.TTL, RenewDeadline: min(s.TTL*2/3, s.TTL*4/5-retryPeriod),
+		RetryPeriod: retryPeriod, ReleaseOnCancel: true,
 		Callbacks: leaderelection.LeaderCallbacks{OnStartedLeading: func(context.Context) {}, OnStoppedLeading: func() {}},
 	}
 }
 
+// validate returns an error if the library would reject c, or would round its LeaseDuration down.
+func validate(c leaderelection.LeaderElectionConfig) error {
+	if c.LeaseDuration%time.Second != 0 {
+		return fmt.Errorf("ttl %s: the duration of a Lease must be whole seconds", c.LeaseDuration)
+	}
+	if c.RenewDeadline <= time.Duration(leaderelection.JitterFactor*float64(c.RetryPeriod)) {
+		return fmt.Errorf("client-go rejects RetryPeriod %s (the renewal interval) with RenewDeadline %s", c.RetryPeriod, c.RenewDeadline)
+	}
+	return nil
+}
+
+// logged makes the clients of a process log their configuration only once.
+var logged sync.Once
+
 // electionClient runs a LeaderElector for each acquire.
 type electionClient struct {
-	defaults bool
-	leases   *coordination.CoordinationV1Client
-	offset   atomic.Int64 // of the wall clock
+	leases *coordination.CoordinationV1Client
+	offset atomic.Int64 // of the wall clock
 }
 
 // elector is a running LeaderElector.
@@ -39,10 +94,10 @@ type elector struct {
 	done chan struct{}
 }
 
-func clientGoAdapter(defaults bool) lockproof.Adapter[elector] {
-	c := &electionClient{defaults: defaults}
+func newAdapter() lockproof.Adapter[elector] {
+	c := new(electionClient)
 	return lockproof.Adapter[elector]{
-		Name: "client-go leader election", Lease: "renewed", LossCallback: true, Connect: c.connect,
+		Name: name(), Lease: "renewed", LossCallback: true, Connect: c.connect,
 		SetWallOffset: func(offset time.Duration) { c.offset.Store(int64(offset)) },
 		TryAcquire:    func(ctx context.Context, call *lockproof.Call) (elector, error) { return c.campaign(ctx, call, true) },
 		Acquire:       func(ctx context.Context, call *lockproof.Call) (elector, error) { return c.campaign(ctx, call, false) },
@@ -57,6 +112,14 @@ func clientGoAdapter(defaults bool) lockproof.Adapter[elector] {
 
 // connect makes one request, so that no acquire is timed with the TLS handshake.
 func (c *electionClient) connect(env lockproof.Env) (err error) {
+	config := electionConfig(env.Settings)
+	if err := validate(config); err != nil {
+		log.Fatal(err) // the kit would retry
+	}
+	logged.Do(func() {
+		log.Printf("LeaseDuration %s, RenewDeadline %s, RetryPeriod %s, with ReleaseOnCancel",
+			config.LeaseDuration, config.RenewDeadline.Truncate(time.Millisecond), config.RetryPeriod.Round(time.Millisecond))
+	})
 	c.leases, err = coordination.NewForConfig(&rest.Config{
 		Host: "https://" + env.Address, Username: env.User, Password: env.Password, BearerToken: env.Token, QPS: -1,
 		TLSClientConfig: rest.TLSClientConfig{
@@ -82,11 +145,8 @@ func (c *electionClient) campaign(ctx context.Context, call *lockproof.Call, try
 		LeaseMeta: meta.ObjectMeta{Namespace: call.Namespace, Name: "election-" + hex.EncodeToString([]byte(call.Name))},
 		Client:    c.leases, LockConfig: resourcelock.ResourceLockConfig{Identity: id},
 	}}
-	retryPeriod := call.RenewEvery
-	if c.defaults {
-		retryPeriod = libraries.DefaultRetryPeriod(call.TTL)
-	}
-	config := electionConfig(call.TTL, retryPeriod, lease)
+	config := electionConfig(call.Settings)
+	config.Lock = lease
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	if try {
