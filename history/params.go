@@ -164,6 +164,9 @@ func (p *Params) Validate() error {
 		}
 		err = cmp.Or(err, inRange("ttl", p.TTL, 0, maxProfileTime), inRange("request_timeout", p.RequestTimeout, 0, maxProfileTime))
 	}
+	if len(p.Oracle) > 0 && !json.Valid(p.Oracle) {
+		err = cmp.Or(err, errors.New("oracle is not JSON"))
+	}
 	for _, ttl := range p.TTLs {
 		err = cmp.Or(err, inRange("ttls", ttl, 1, Forever))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -124,8 +125,10 @@ func (g historyGenerator) params() history.Params {
 	}
 	for range g.IntN(100) {
 		changed := p
-		g.change(reflect.ValueOf(pick[any](g, &changed, &changed, &changed.Promises, &changed.Profile)).Elem())
-		if changed.Kind == p.Kind && changed.Validate() == nil {
+		guarantees, _ := oracle.Decode(p.Oracle)
+		g.change(reflect.ValueOf(pick[any](g, &changed, &changed, &changed.Promises, &guarantees, &changed.Profile)).Elem())
+		changed.Oracle = guarantees.Encode()
+		if _, err := oracle.Decode(changed.Oracle); err == nil && changed.Kind == p.Kind && changed.Validate() == nil {
 			p = changed
 		}
 	}

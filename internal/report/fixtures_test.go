@@ -172,7 +172,7 @@ func passing() *executor.Result {
 	r.Scenario.Backend = "nats"
 	r.Verdict.Verdict = verdict.OK
 	for _, p := range violating().Verdict.Properties {
-		p = verdict.Property{Name: p.Name, Class: p.Class, Informational: p.Informational, Verdict: verdict.OK, Detail: "held throughout"}
+		p.SetResult(verdict.Property{Informational: p.Informational, Verdict: verdict.OK, Detail: "held throughout"})
 		p.Checked = 1200
 		if p.Name == verdict.Progress {
 			p.Exempted = map[string]int{"disturbed": 30, "stalled": 2}

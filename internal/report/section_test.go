@@ -127,10 +127,10 @@ func TestGroupsInAllFormats(t *testing.T) {
 	text := string(render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{Verbose: true}, Section{Result: r}) }))
 	page := string(htmlOf(t, r))
 	at := 0
-	for _, class := range []string{"safety", "notice", "liveness"} {
-		heading := strings.Index(text, class+" properties\n")
-		if heading < at || !strings.Contains(page, class+" properties</h2>") {
-			t.Errorf("heading %s is missing or out of order", class)
+	for _, group := range []string{"rules", "promises"} {
+		heading := strings.Index(text, "\n"+group+"\n")
+		if heading < at || !strings.Contains(page, group+"</h2>") {
+			t.Errorf("heading %s is missing or out of order", group)
 		}
 		at = heading
 	}

@@ -30,7 +30,7 @@ func everyProperty(verdict verdict.Status) *search.Summary {
 	s := campaign()
 	s.Properties = linearizability.Check(context.Background(), history.Params{TTL: 10 * time.Second}, nil).Properties
 	for i := range s.Properties {
-		s.Properties[i].Verdict = verdict
+		s.Properties[i].Verdict, s.Properties[i].Unpromised = verdict, false
 	}
 	s.Coverage = measured()
 	return s
@@ -126,7 +126,7 @@ func TestLockIsBlamedForRecovery(t *testing.T) {
 	if v := runView(r); !strings.Contains(v.Warnings[0], excuse) {
 		t.Errorf("without recovery: %s", v.Warnings)
 	}
-	r.Verdict.Properties = append(r.Verdict.Properties, verdict.Property{Name: oracle.Recovery, Verdict: verdict.Violation})
+	r.Verdict.Properties = append(r.Verdict.Properties, verdict.Property{Name: oracle.Recovery, DespiteStore: true, Verdict: verdict.Violation})
 	if v := runView(r); strings.Contains(v.Warnings[0], excuse) || v.Findings[0].Title != oracle.Recovery {
 		t.Errorf("%s: %s", v.Findings[0].Title, v.Warnings)
 	}

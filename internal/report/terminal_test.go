@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -77,7 +78,7 @@ func TestTerminalEscapesControlCharacters(t *testing.T) {
 }
 
 // Every property fits in 80 columns, under the heading of its class.
-func TestTerminalGroupsPropertiesByClass(t *testing.T) {
+func TestTerminalGroupsPropertiesByBasis(t *testing.T) {
 	r := &executor.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 	r.Verdict = linearizability.Check(context.Background(), r.Params, r.History)
 	var b strings.Builder
@@ -94,15 +95,32 @@ func TestTerminalGroupsPropertiesByClass(t *testing.T) {
 			continue // continuation of a detail
 		}
 		switch {
-		case len(words) == 2 && words[1] == "properties":
+		case len(words) == 1:
 			heading = words[0]
 		case len(words) > 1:
 			seen[words[0]] = heading
 		}
 	}
 	for _, p := range r.Verdict.Properties {
-		if p.Class == "" || !p.Unpromised && seen[p.Name] != string(p.Class) {
-			t.Errorf("%s is listed under %q, want %q", p.Name, seen[p.Name], p.Class)
+		want := map[verdict.Basis]string{verdict.Rule: "rules", verdict.Promise: "promises"}[p.Basis]
+		if p.Unpromised {
+			want = ""
+		}
+		if p.Basis == "" || seen[p.Name] != want {
+			t.Errorf("%s is listed under %q, want %q", p.Name, seen[p.Name], want)
+		}
+	}
+}
+
+func TestOracleIsShownOnlyIfItFails(t *testing.T) {
+	for status, want := range map[verdict.Status]bool{verdict.OK: false, verdict.NotApplicable: false, verdict.Unknown: true, verdict.Violation: true} {
+		r := passing()
+		r.Verdict.Properties = append(r.Verdict.Properties, verdict.Property{Name: oracle.Starvation, Basis: verdict.Oracle, Verdict: status})
+		for _, verbose := range []bool{false, true} {
+			text := render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{Verbose: verbose}, Section{Result: r}) })
+			if got := bytes.Contains(text, []byte(oracle.Starvation)); got != (want || verbose) {
+				t.Errorf("%s, verbose %t: shown is %t", status, verbose, got)
+			}
 		}
 	}
 }
