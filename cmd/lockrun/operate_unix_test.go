@@ -295,6 +295,7 @@ func TestOperatePruneSkipsRefusedKey(t *testing.T) {
 }
 
 func TestOperateLostRecordKillsJob(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ name, restored, says string }{
 		{"deleted", "", "freed by somebody else"},
 		{"restored", `{"v":3,"token":1}`, "--first-token"},

@@ -4,6 +4,7 @@
 package slow
 
 import (
+	"flag"
 	"os"
 	"runtime"
 	"testing"
@@ -48,6 +49,15 @@ func Size[T any](quick, full T) T {
 		return full
 	}
 	return quick
+}
+
+// Overlap lets more parallel tests run at once than there are CPUs. It is for the TestMain of a
+// package whose tests mostly wait. It does nothing with slow tests or the race detector, which would
+// then overload a small host. The flag -parallel takes precedence.
+func Overlap() {
+	if !Enabled() && !Race && runtime.GOMAXPROCS(0) < 8 {
+		_ = flag.Set("test.parallel", "8") // package testing has defined the flag, and parses it later
+	}
 }
 
 // Main runs the tests of a package that simulates or checks many runs, and exits. Such

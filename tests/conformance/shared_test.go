@@ -8,10 +8,12 @@ import (
 
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/internal/servers/require"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestMain(m *testing.M) {
+	slow.Overlap()
 	storetest.Main(m, func() error { return stopSharedExcept("") })
 }
 

@@ -33,6 +33,7 @@ func marked(t *testing.T, r *result.Result, remark string) result.Cell {
 func value(c result.Cell, name string) time.Duration { return time.Duration(c.Value(name)) }
 
 func TestTuneAdvice(t *testing.T) {
+	t.Parallel()
 	cases := []struct {
 		needs  result.Needs
 		ttls   []time.Duration
@@ -57,6 +58,7 @@ func TestTuneAdvice(t *testing.T) {
 }
 
 func TestTuneLeavesMarginAndReserve(t *testing.T) {
+	t.Parallel()
 	const reserve = 2 * s
 	uses := func(_, _ time.Duration) []bench.Use { return []bench.Use{{Name: "a"}, {Name: "b", Reserve: reserve}} }
 	needs := result.Needs{MaxFailover: 30 * s, Survive: 8 * s}
@@ -105,6 +107,7 @@ func brittle(t *testing.T, limit func() int) bench.Target {
 
 // One reset is not enough: connections must be refused for the whole outage.
 func TestTuneTriesResets(t *testing.T) {
+	t.Parallel()
 	target := brittle(t, func() int { return 3 })
 	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 10 * s}}
 	r := must(t)(bench.Tune(t.Context(), c))
@@ -115,6 +118,7 @@ func TestTuneTriesResets(t *testing.T) {
 }
 
 func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
+	t.Parallel()
 	inTrial, starts := false, 0
 	progress := func(step string) {
 		if strings.HasPrefix(step, "starting") {
@@ -143,6 +147,7 @@ func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 
 // A library that retries after a random delay survives an outage only most of the time.
 func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
+	t.Parallel()
 	rounds := 0
 	target := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[rounds == 3] })
 	target.Progress = func(step string) { rounds += strings.Count(step, "final trial") }
@@ -151,6 +156,7 @@ func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
 }
 
 func TestTuneNamesTheSettingsOfAUse(t *testing.T) {
+	t.Parallel()
 	uses := func(ttl, renew time.Duration) []bench.Use {
 		return []bench.Use{{Name: "a", Settings: "Lease " + ttl.String() + ", Beat " + renew.String()}}
 	}
@@ -206,6 +212,7 @@ func stopsLate(t *testing.T) subjects.Subject {
 }
 
 func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		subject subjects.Subject
 		warns   bool
@@ -220,12 +227,14 @@ func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
 // On a slow host, renewals at the first, short ttl come later than they were asked for.
 func TestTuneGoesOnAfterSlowRenewals(t *testing.T) {
 	slow.Test(t)
+	t.Parallel()
 	subject := variant(t, "slow", func(c *subject.Settings) { c.RenewEvery = max(c.RenewEvery, 400*ms) }, nil)
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(subject), Needs: result.Needs{MaxFailover: 15 * s, Survive: 9 * s}}))
 	wantText(t, r.Answer, "Use ttl 13s, renew every 1.3s:")
 }
 
 func TestTuneFigures(t *testing.T) {
+	t.Parallel()
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{
 		Target: reference(t), TTLs: []time.Duration{48 * s}, Renewals: []bench.Renewal{{Divisor: 3}, {Every: 6 * s}},
 	}))
@@ -242,6 +251,7 @@ func TestTuneFigures(t *testing.T) {
 }
 
 func TestTuneCountsRequests(t *testing.T) {
+	t.Parallel()
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(builtIn(t, "dynamolock")), TTLs: []time.Duration{48 * s}}))
 	// The model renews four times and polls twenty times in a ttl.
 	if got, want := r.Cells[0].Value(result.RequestRateName), 24*3600/48.0; got != want {
@@ -250,6 +260,7 @@ func TestTuneCountsRequests(t *testing.T) {
 }
 
 func TestTuneFindsSkewThatBreaks(t *testing.T) {
+	t.Parallel()
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(builtIn(t, "lockgate-2020")), Needs: result.Needs{MaxFailover: time.Minute}, TTLs: []time.Duration{24 * s}}))
 	// Just before a renewal, two thirds of the lease are left.
 	wantBetween(t, "the skew", value(marked(t, r, result.Advised), result.SkewBreaksName), 15*s, 21*s)
@@ -258,6 +269,7 @@ func TestTuneFindsSkewThatBreaks(t *testing.T) {
 
 func TestTuneRejectsIgnoredTTL(t *testing.T) {
 	slow.Test(t)
+	t.Parallel()
 	for _, own := range []time.Duration{s, 3 * s, 6 * s, 10 * s, 15 * s, time.Minute} {
 		r, err := bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(fixedTTL(t, own))})
 		if err == nil || !strings.Contains(err.Error(), "ignores the ttl") || strings.Contains(r.Answer, "Use") {
@@ -267,6 +279,7 @@ func TestTuneRejectsIgnoredTTL(t *testing.T) {
 }
 
 func TestTuneRejectsShorterLease(t *testing.T) {
+	t.Parallel()
 	_, err := bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(fixedTTL(t, s)), TTLs: []time.Duration{3 * s}})
 	if err == nil || !strings.Contains(err.Error(), "ignores the ttl") {
 		t.Error(err)
@@ -274,6 +287,7 @@ func TestTuneRejectsShorterLease(t *testing.T) {
 }
 
 func TestTuneWarnsOfTwoHolders(t *testing.T) {
+	t.Parallel()
 	c := bench.TuneConfig{Target: simulated(builtIn(t, "natslock")), TTLs: []time.Duration{10 * s}, Needs: result.Needs{Survive: s}}
 	if r := must(t)(bench.Tune(t.Context(), c)); !r.Failed || !strings.Contains(r.Answer, "without any fault") {
 		t.Errorf("a lock that races: %s", r.Answer)
@@ -284,11 +298,13 @@ func TestTuneWarnsOfTwoHolders(t *testing.T) {
 
 func TestTuneWithHighLatency(t *testing.T) {
 	slow.Test(t)
+	t.Parallel()
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Network: fault.Plan{{Effect: fault.Latency, Amount: int64(400 * ms)}}, Needs: result.Needs{MaxFailover: 40 * s}}))
 	wantText(t, r.Answer, "Use ttl 3")
 }
 
 func TestTuneReportsActualRenewal(t *testing.T) {
+	t.Parallel()
 	stubborn := variant(t, "stubborn", func(set *subject.Settings) { set.RenewEvery = set.TTL / 3 }, nil)
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(stubborn), TTLs: []time.Duration{30 * s}, Renewals: []bench.Renewal{{Every: 2 * s}}}))
 	wantText(t, r.Answer, "renew every 10s")
@@ -296,6 +312,7 @@ func TestTuneReportsActualRenewal(t *testing.T) {
 }
 
 func TestTuneUnrenewedLock(t *testing.T) {
+	t.Parallel()
 	target := simulated(unrenewed(t))
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target}))
 	wantText(t, r.Answer, "Use ttl 8s: fails over")
@@ -306,6 +323,7 @@ func TestTuneUnrenewedLock(t *testing.T) {
 }
 
 func TestTuneRejectsContradiction(t *testing.T) {
+	t.Parallel()
 	_, err := bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Needs: result.Needs{MaxFailover: 5 * s, Survive: 5 * s}})
 	if err == nil || !strings.Contains(err.Error(), "no lock can") {
 		t.Error(err)

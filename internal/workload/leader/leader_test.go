@@ -32,6 +32,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 4 && os.Args[1] == serviceFlag {
 		service(os.Args[2], os.Args[3], os.Args[4])
 	}
+	// Each call of sleep in a traced script would otherwise open dozens of locale files.
+	_ = os.Setenv("LC_ALL", "C")
+	slow.Overlap()
 	os.Exit(m.Run())
 }
 

@@ -130,6 +130,7 @@ func TestProxyRequestPartition(t *testing.T) {
 }
 
 func TestProxyReplyPartition(t *testing.T) {
+	t.Parallel()
 	r := newNATSRig(t)
 	r.proxy.Partition(live.Replies)
 	if err := r.put(t, "applied", 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
@@ -158,6 +159,7 @@ func TestProxyHoldDelaysWrite(t *testing.T) {
 }
 
 func TestProxyReconnectsAfterReset(t *testing.T) {
+	t.Parallel()
 	r := newNATSRig(t)
 	r.proxy.ResetAll()
 	r.awaitRecovery(t, "after")

@@ -96,6 +96,7 @@ func TestCloseEndsWaitsAndRemovesTheConsumer(t *testing.T) {
 
 // Waiters must not hang when an operator deletes their consumer.
 func TestLostConsumerEndsWaits(t *testing.T) {
+	t.Parallel()
 	store, js := fresh(t, shared)
 	done := storetest.StartWait(t.Context(), store, "k", "")
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
