@@ -307,7 +307,10 @@ func (r *Redactor) find(text string) []bool {
 // patternsFor returns the patterns of credentials, without the slow ones that cannot match text. A proxy
 // waits for them at each long request.
 func patternsFor(text string) []*regexp.Regexp {
-	patterns := []*regexp.Regexp{urlPassword, badEscape, armored, nkeySeed, aliased}
+	patterns := []*regexp.Regexp{urlPassword, badEscape, armored, aliased}
+	if strings.Contains(text, "SO") || strings.Contains(text, "SA") || strings.Contains(text, "SU") {
+		patterns = append(patterns, nkeySeed)
+	}
 	if strings.Contains(text, "@") {
 		patterns = append(patterns, urlToken)
 	}
