@@ -74,6 +74,9 @@ func TestContractWithPolling(t *testing.T) {
 
 func runContract(t *testing.T, store, other lock.Store) {
 	options := backendtest.Options{Other: other, Timeout: time.Minute}
+	if !slow.Enabled() && !slow.Race {
+		options.Rounds = 8
+	}
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
 			if why := c.Skip(store); why != "" {

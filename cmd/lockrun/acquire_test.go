@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -249,6 +250,7 @@ func TestAcquireOutageIsNotConflict(t *testing.T) {
 // Jobs that give up sooner than a lease ends must recover the lock from dead ones, and leave
 // it to live ones.
 func TestTakeover(t *testing.T) {
+	longLease := slow.Size("--ttl=5m", "--ttl=1h") // a waiter polls for all of it
 	for name, test := range map[string]func(f *fleet, impatient string){
 		"holder": func(f *fleet, impatient string) {
 			holder := f.hold("")
@@ -257,7 +259,7 @@ func TestTakeover(t *testing.T) {
 			f.hold(impatient)
 		},
 		"holder with a long ttl": func(f *fleet, impatient string) {
-			holder := f.hold("--ttl=1h")
+			holder := f.hold(longLease)
 			f.refused(f.start(impatient))
 			holder.crash()
 			if f.hold(impatient); holder.lease.Valid() {
@@ -278,7 +280,7 @@ func TestTakeover(t *testing.T) {
 			}
 		},
 		"permit that expires first": func(f *fleet, impatient string) {
-			long, short, last := f.hold("--semaphore=3 --ttl=1h"), f.hold("--semaphore=3"), f.hold("--semaphore=3 --ttl=1h")
+			long, short, last := f.hold("--semaphore=3 "+longLease), f.hold("--semaphore=3"), f.hold("--semaphore=3 "+longLease)
 			long.crash()
 			short.crash()
 			last.crash()
@@ -287,7 +289,7 @@ func TestTakeover(t *testing.T) {
 			}
 		},
 		"some readers": func(f *fleet, impatient string) {
-			dead, live := f.hold("--shared --ttl=1h"), f.hold("--shared")
+			dead, live := f.hold("--shared "+longLease), f.hold("--shared")
 			dead.crash()
 			if f.refused(f.start(impatient)); !dead.lease.Valid() {
 				f.Error("waited for the dead reader despite a live one")

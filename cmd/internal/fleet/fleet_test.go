@@ -24,6 +24,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -312,7 +313,7 @@ func TestIncompatibleSchemaIsRejectedButRemovable(t *testing.T) {
 }
 
 func TestFullObjectStoreDropsOnlyRunFolders(t *testing.T) {
-	run := shortCampaign(t, "takeover-blind", 12)
+	run := shortCampaign(t, "takeover-blind", slow.Size(5, 12))
 	run.Base.Duration = scenario.Duration(time.Minute)
 	s := startSweep(t, connect(t), run, Config{MaxRunBytes: 100 << 10})
 	done := startWorker(t, s, run)

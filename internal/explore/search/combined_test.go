@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/oracle"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
@@ -17,7 +18,7 @@ import (
 
 func TestCombinedPassesAllFaults(t *testing.T) {
 	base := fixture.Default(t, "reference/combined", "all")
-	s := campaign(t, Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(60, fixture.Count(60, 50)), Workers: 2})
+	s := campaign(t, Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(slow.Size(15, 60), fixture.Count(60, 50)), Workers: 2})
 	for _, p := range s.Properties {
 		// The subject cancels calls by itself, so the oracle's call-returns has to stand in for termination.
 		unused := slices.Contains([]string{oracle.Starvation, oracle.Recovery, verdict.Replicated, verdict.Termination}, p.Name) &&

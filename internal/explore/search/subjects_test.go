@@ -18,14 +18,21 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-func TestReferencePassesAllFaults(t *testing.T) { passesAllFaults(t, reference.Subject()) }
+func TestReferencePassesAllFaults(t *testing.T) {
+	passesAllFaults(t, reference.Subject(), fullCoverageSeeds)
+}
 
-func TestFairReferencePassesAllFaults(t *testing.T) { passesAllFaults(t, reference.Fair()) }
+// A run of the fair lock takes twice as long. With fewer than 25 seeds, the test would demand no coverage.
+func TestFairReferencePassesAllFaults(t *testing.T) { passesAllFaults(t, reference.Fair(), 25) }
 
-func passesAllFaults(t *testing.T, subject subjects.Subject) {
+// passesAllFaults checks a campaign of subject. The campaign has the given number of seeds, unless a full or long run is asked for.
+func passesAllFaults(t *testing.T, subject subjects.Subject, seeds int) {
 	t.Helper()
+	if slow.Enabled() || os.Getenv(fixture.LongVariable) != "" {
+		seeds = max(fullCoverageSeeds, fixture.Count(400, 50))
+	}
 	first := fixture.FirstSeed(t)
-	s := campaign(t, Campaign{Subject: subject, Base: fixture.Default(t, subject.Name, "all"), First: first, Seeds: max(fullCoverageSeeds, fixture.Count(400, 50)), Workers: 2})
+	s := campaign(t, Campaign{Subject: subject, Base: fixture.Default(t, subject.Name, "all"), First: first, Seeds: seeds, Workers: 2})
 	if s.Verdict != verdict.OK {
 		for _, p := range s.Properties {
 			t.Logf("%s: %s: %s", p.Name, p.Verdict, p.Detail)

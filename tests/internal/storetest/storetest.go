@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -55,6 +56,7 @@ func ContractWithoutScan(t *testing.T, store, other lock.Store) {
 
 func runCases(t *testing.T, store, other lock.Store) {
 	options := backendtest.Options{Other: other, Timeout: Timeout} // hundreds of fsyncs, on a disk that may be busy
+	options.Rounds = slow.Size(8, 0)                               // 0 selects the default
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
 			if why := c.Skip(store); why != "" {
