@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
@@ -13,6 +14,7 @@ import (
 
 // A fault can only add to a time, so a busy host cannot break these lower bounds.
 func TestBenchmarkFaultsReachRequests(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	t.Run("latency", func(t *testing.T) {
 		t.Parallel()
