@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lockproof/lockproof/history"
@@ -185,7 +186,28 @@ func readEntries(t *testing.T) []entry {
 	return entries
 }
 
+// A recording is the content of a history's file.
+type recording struct {
+	params history.Params
+	events history.Events
+}
+
+// recordings has a recording for each file that a test has read. Decoding a history takes longer than checking it.
+var recordings sync.Map
+
+// readHistory returns the history in a file. The caller must not change what its fields point to.
 func readHistory(t *testing.T, file string) (history.Params, history.Events) {
+	t.Helper()
+	cached, ok := recordings.Load(file)
+	if !ok {
+		cached = decode(t, file)
+		recordings.Store(file, cached)
+	}
+	r := cached.(recording)
+	return r.params, slices.Clone(r.events)
+}
+
+func decode(t *testing.T, file string) recording {
 	t.Helper()
 	f, err := os.Open(file)
 	if err != nil {
@@ -200,5 +222,5 @@ func readHistory(t *testing.T, file string) (history.Params, history.Events) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return params, events
+	return recording{params, events}
 }
