@@ -19,8 +19,11 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/oracle"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
+
+func TestMain(m *testing.M) { slow.Main(m) }
 
 // FuzzAnyHistory checks that the rules and the reports assume nothing about a history that the
 // checker does not validate. The histories are valid, but no workload would record them.
