@@ -18,12 +18,20 @@ import (
 
 func TestCombinedPassesAllFaults(t *testing.T) {
 	base := fixture.Default(t, "reference/combined", "all")
-	s := campaign(t, Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(slow.Size(15, 60), fixture.Count(60, 50)), Workers: 2})
-	for _, p := range s.Properties {
+	unmet := func(p verdict.Property) bool {
 		// The subject cancels calls by itself, so the oracle's call-returns has to stand in for termination.
 		unused := slices.Contains([]string{oracle.Starvation, oracle.Recovery, verdict.Replicated, verdict.Termination}, p.Name) &&
 			p.Verdict != verdict.Violation
-		if !p.Informational && !unused && p.Verdict != verdict.OK {
+		return !p.Informational && !unused && p.Verdict != verdict.OK
+	}
+	c := Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(slow.Size(15, 60), fixture.Count(60, 50)), Workers: 2}
+	s := campaign(t, c)
+	if c.Seeds < 60 && slices.ContainsFunc(s.Properties, unmet) {
+		c.Seeds = 60 // the first few seeds may not have used every feature
+		s = campaign(t, c)
+	}
+	for _, p := range s.Properties {
+		if unmet(p) {
 			t.Errorf("%s is %s: %s", p.Name, p.Verdict, p.Detail)
 		}
 	}
