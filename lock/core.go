@@ -242,11 +242,14 @@ func (h *hold) release(ctx context.Context, edit func(*record)) (*view, error) {
 }
 
 // undo makes sure that a failed acquire does not leave its client as the holder of the key.
-func (h *hold) undo(ctx context.Context) error {
+// It returns the revision that it wrote for that, if any.
+func (h *hold) undo(ctx context.Context) (Revision, error) {
 	if h.doubts == 0 {
-		return nil
+		return "", nil
 	}
-	_, err := h.t.update(ctx, h.key, nil, func(v *view) (*record, error) {
+	var seen Revision
+	left, err := h.t.update(ctx, h.key, nil, func(v *view) (*record, error) {
+		seen = v.revision
 		switch {
 		case v.names(h.holder.ID):
 			return h.freed(v, noEdit), nil
@@ -258,7 +261,10 @@ func (h *hold) undo(ctx context.Context) error {
 		}
 		return nil, errUnchanged
 	})
-	return err
+	if err != nil || left.revision == seen {
+		return "", err
+	}
+	return left.revision, nil
 }
 
 // freed returns what replaces v, which names this holder, when it leaves. Nil deletes the key.

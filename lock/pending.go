@@ -68,10 +68,11 @@ func (a *call) freeLater(h *hold, before func(context.Context)) {
 		defer a.cleanups.done()
 		before(ctx)
 		var err error
+		var undone Revision
 		if last, _ := h.latest(); last != nil {
 			_, err = h.release(ctx, evicted.dropFrom)
-		} else if err = h.undo(ctx); err == nil && h.key == a.name && h.base == "" && a.o.deleteOnRelease {
-			a.deleteIfUnused(ctx)
+		} else if undone, err = h.undo(ctx); undone != "" && h.key == a.name && h.base == "" && a.o.deleteOnRelease {
+			a.deleteIfUnused(ctx, undone)
 		}
 		if _, foreign := errors.AsType[*FormatError](err); !isFreed(err) && !foreign {
 			return fmt.Errorf("lock %q: key %q may still name this client: %w", a.name, h.key, err)
@@ -83,11 +84,12 @@ func (a *call) freeLater(h *hold, before func(context.Context)) {
 	})
 }
 
-// deleteIfUnused deletes the record of a single-use lock that a failed call has created. Nobody may ever
-// use the name again, so no release would. After an error, the record stays.
-func (a *call) deleteIfUnused(ctx context.Context) {
+// deleteIfUnused deletes the record of a single-use lock that a failed call has created, if it still has
+// the revision that the call left. Nobody may ever use the name again, so no release would. After an error,
+// the record stays.
+func (a *call) deleteIfUnused(ctx context.Context, left Revision) {
 	_, _ = a.update(ctx, a.name, nil, func(v *view) (*record, error) {
-		if v.revision == "" || v.Holder != nil || len(v.Readers) > 0 {
+		if v.revision != left {
 			return nil, errUnchanged
 		}
 		return nil, nil

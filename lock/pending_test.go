@@ -231,3 +231,24 @@ func TestCanceledAcquireOfSingleUseLockLeavesNoRecord(t *testing.T) {
 		})
 	}
 }
+
+// The call guesses that the lock has no record, and is canceled before it learns better.
+func TestCanceledAcquireKeepsRecordOfAnotherClient(t *testing.T) {
+	for after := 10 * ms; after < 200*ms; after += 20 * ms {
+		run(t, after.String(), func(t *testing.T) {
+			s := newRemote()
+			mustRelease(t, mustAcquire(t, newClient(t, s, config("a")), "k", lock.WithData([]byte("kept"))))
+			c := newClient(t, s, config("b"))
+			_, err := c.Acquire(within(t, after), "k", lock.WithDeleteOnRelease())
+			if err == nil {
+				return // a holder may delete the record
+			}
+			if err := c.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+			if _, err := s.Store.Get(t.Context(), "k"); err != nil {
+				t.Errorf("the record is gone: %v", err)
+			}
+		})
+	}
+}
