@@ -212,6 +212,9 @@ func (p *Params) Set(name, value string) error {
 	if !json.Valid([]byte(value)) || strings.ContainsAny(value, "[{") { // neither a number nor a boolean
 		text = strconv.Quote(value)
 	}
+	if key, ok := oracleKey(name); ok {
+		return p.setOracle(key, json.RawMessage(text))
+	}
 	for _, key := range slices.Backward(strings.Split(name, ".")) {
 		text = fmt.Sprintf("{%q:%s}", key, text)
 	}

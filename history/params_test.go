@@ -179,3 +179,11 @@ func TestPromisesString(t *testing.T) {
 		}
 	}
 }
+
+func TestSetKeepsOtherKeysOfOracle(t *testing.T) {
+	p := history.Params{Oracle: json.RawMessage(`{"exact":true,"hand_off":"1s"}`)}
+	err := errors.Join(p.Set("promises.hand_off", "2s"), p.Set("oracle.wait_grants", "3"))
+	if want := `{"exact":true,"hand_off":"2s","wait_grants":3}`; err != nil || string(p.Oracle) != want {
+		t.Errorf("got %s, error %v; want %s", p.Oracle, err, want)
+	}
+}

@@ -75,6 +75,7 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 	for i := range v.Properties {
 		v.Properties[i].Verdict = verdict.NotApplicable
 	}
+	unchecked := map[string]string{} // by property: why a promise that belongs to it could not be checked
 	for _, rule := range rules {
 		property := find(v, rule.Property)
 		if ctx.Err() != nil {
@@ -93,6 +94,15 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		result := strict.Result
 		result.Evidence = strict.Tally.Evidence()
 		addResult(property, result)
+		if rule.Promise != "" && result.Verdict == verdict.NotApplicable {
+			unchecked[rule.Property] = result.Detail
+		}
+	}
+	for i := range v.Properties {
+		// The lock promises more than was tested, so OK would claim too much.
+		if p := &v.Properties[i]; p.Verdict == verdict.OK && unchecked[p.Name] != "" {
+			p.Verdict, p.Detail = verdict.NotApplicable, unchecked[p.Name]
+		}
 	}
 
 	// Sort the symptoms, the gravest first. Several rules may report the same kind of symptom, so
@@ -101,16 +111,31 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At))
 	})
 	v.Symptoms = firstOfEachKind(v.Symptoms)
-	// Update the property of each symptom (see showSymptom). In a probe, a symptom always
-	// overwrites the result of its property. So go backward, and write the gravest symptom last.
+	// Update the property of each symptom (see showSymptom). A symptom overwrites the result of
+	// its property. So go backward, and write the gravest symptom last.
 	for i, s := range slices.Backward(v.Symptoms) {
 		if t.IsProbe() {
 			v.Symptoms[i].Events = t.Cite(s)
 		}
 		showSymptom(find(v, s.Property), s, t)
 	}
+	if !t.IsProbe() {
+		nameOtherViolations(v)
+	}
 	if t.Strict {
 		regradeAsViolations(v, t)
+	}
+}
+
+// nameOtherViolations adds to the Detail of each violated property the kinds of its violations other than the
+// first, which the Detail describes. The verdict of a random run lists no symptoms, and would hide them.
+func nameOtherViolations(v *verdict.Verdict) {
+	described := map[string]bool{}
+	for _, s := range v.Symptoms {
+		if s.Violates() && described[s.Property] {
+			find(v, s.Property).Detail += "; also " + string(s.Kind) + " at " + index.Text(s.At)
+		}
+		described[s.Property] = true
 	}
 }
 
@@ -310,7 +335,7 @@ func showSymptom(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 		// In other runs, an excused overlap replaces it if the lock promises FencedOnly. Such a lock
 		// admits that holds may overlap, so the verdict shows the overlap. The run still does not fail,
 		// because Symptom.Result marks the result of a limitation as informational.
-	case p.Verdict == verdict.Violation && !p.Informational:
+	case p.Verdict == verdict.Violation && !p.Informational && !s.Violates():
 		// The property is already violated, and keeps that description.
 		return
 	case s.Grade == verdict.GradeWarning:

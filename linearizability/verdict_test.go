@@ -3,6 +3,7 @@ package linearizability
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/historytest"
@@ -49,5 +50,22 @@ func TestPropertyPromised(t *testing.T) {
 	}
 	if _, found := v.Property("speed"); found || !v.StoreContractBroken {
 		t.Errorf("found an unknown property: %v; store contract broken: %v", found, v.StoreContractBroken)
+	}
+}
+
+// One property may be broken in several ways. A random run describes the first, and names the others.
+func TestPropertyNamesEveryKindOfViolation(t *testing.T) {
+	p, h := historytest.Parse("LossNotice NoticeSlack=5 End=50; acquire c0 1-2; expire c0 10; ask c0 30 TTL=1")
+	got := resultOf(Check(t.Context(), p, h), verdict.LossNotification)
+	if !strings.Contains(got.Detail, "was never told") || !strings.HasSuffix(got.Detail, "also wrong-validity at 30ns") {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestUncheckedPromiseIsNotOK(t *testing.T) {
+	p, h := historytest.Parse("LossNotice End=50; acquire c0 1-2; ask c0 5 TTL=1; expire c0 10")
+	got := resultOf(Check(t.Context(), p, h), verdict.LossNotification)
+	if got.Verdict != verdict.NotApplicable || !strings.Contains(got.Detail, "notice_slack") {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -24,10 +24,10 @@ const (
 	ToldLate SymptomKind = "told-late"
 	// LateNotice means that a lock that promises LossNotice did not signal a loss within
 	// history.Params.NoticeSlack.
-	LateNotice SymptomKind = "loss-notice"
+	LateNotice SymptomKind = "late-notice"
 	// WrongValidity means that a lease said that it was valid after it had ended for its holder, or
 	// that it was not valid while its holder still relied on it.
-	WrongValidity SymptomKind = "valid-answers"
+	WrongValidity SymptomKind = "wrong-validity"
 	// StaleToken means that a former holder, whose lease has ended, has a fencing token at least as
 	// great as the current holder's. A resource then cannot reject the former holder.
 	StaleToken SymptomKind = "stale-token"
@@ -40,7 +40,7 @@ const (
 	// lasted.
 	LeaseLost SymptomKind = "lease-lost"
 	// EarlyLoss means that a lease was reported lost before its promised ShortestHold was over.
-	EarlyLoss SymptomKind = "lease-kept"
+	EarlyLoss SymptomKind = "early-loss"
 	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
 	ExpiredGrant SymptomKind = "expired-grant"
 	// Stuck means that a client could not acquire the lock in time, although nobody held it. For an

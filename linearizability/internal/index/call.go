@@ -77,16 +77,6 @@ func (k *Call) Name() string { return callNames[k.Op] }
 // Waits reports whether k is a blocking acquire.
 func (k *Call) Waits() bool { return k.Op == history.OpAcquire && !k.Try }
 
-// Timed returns the part of k that has a time limit, which ends with the history at the latest. That is
-// the whole call, except that a blocking acquire may wait for as long as its caller wants. Its time counts
-// only from its cancellation, and the span begins at Never if there was none.
-func (k *Call) Timed() Span {
-	if k.Waits() && k.GiveUpEvent != k.Began {
-		return Span{k.Canceled, k.Finished}
-	}
-	return Span{k.From, k.Finished}
-}
-
 // Returned reports whether k has a result.
 func (k *Call) Returned() bool { return k.Result != &noResult }
 

@@ -29,7 +29,11 @@ func callReturns(p *timeline.Pass) {
 		return
 	}
 	for _, k := range p.Calls {
-		open := k.Timed()
+		open := index.Span{From: k.From, To: k.Finished}
+		if k.Waits() {
+			// A blocking acquire may wait indefinitely, so its time counts only from its cancellation.
+			open.From = k.Canceled
+		}
 		if open.From == index.Never {
 			continue
 		}

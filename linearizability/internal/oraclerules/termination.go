@@ -53,10 +53,8 @@ func (x *checker) limitOf(k *index.Call, p *timeline.Timeline, disturbances []hi
 	case k.Op == history.OpRelease, k.Op == history.OpRenew, k.Op == history.OpClose:
 		return k.From, p.Oracle.CallLimit
 	case k.Op != history.OpAcquire:
-	case k.Try && k.GiveUpEvent >= 0:
-		return min(k.Canceled, x.Events[k.GiveUpEvent].Time()), p.Oracle.CallLimit
 	case k.GiveUpEvent >= 0:
-		return k.Timed().From, p.Oracle.CallLimit
+		return max(k.From, x.Events[k.GiveUpEvent].Time()), p.Oracle.CallLimit
 	case k.Try && undisturbed(disturbances, k.Client, k.From, k.Finished):
 		return k.From, tryLimit(p)
 	}

@@ -36,7 +36,7 @@ func (r Rule) Apply(p *Pass) []verdict.Symptom {
 	} else {
 		p.indexStalls()
 		r.Check(p)
-		p.attribute(r.Promise)
+		p.attribute(r)
 	}
 	for i := range p.Symptoms {
 		p.Symptoms[i].Property = r.Property
@@ -62,8 +62,8 @@ func (p *Pass) indexStalls() {
 	p.Timeline = stalled
 }
 
-// attribute gives the symptoms of a broken promise their kind, and the number of violations.
-func (p *Pass) attribute(kind verdict.SymptomKind) {
+// attribute gives the symptoms of the broken promise r their kind, and the number of violations.
+func (p *Pass) attribute(r Rule) {
 	count := 0
 	for _, s := range p.Symptoms {
 		if s.Violates() {
@@ -72,7 +72,7 @@ func (p *Pass) attribute(kind verdict.SymptomKind) {
 	}
 	for i := range p.Symptoms {
 		s := &p.Symptoms[i]
-		s.Kind, s.Note, s.Count = kind, "violates "+string(kind), count
+		s.Kind, s.Note, s.Count = r.Promise, "violates "+r.Property, count
 	}
 }
 
