@@ -3,7 +3,6 @@ package search
 import (
 	"os"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/fault"
@@ -59,7 +58,7 @@ func passesAllFaults(t *testing.T, subject subjects.Subject, seeds int) {
 	}
 	// Every promised property was checked at least once. Recovery needs other faults.
 	for _, p := range s.Properties {
-		if p.Verdict == verdict.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") && p.Name != oracle.Recovery {
+		if p.Verdict == verdict.NotApplicable && !p.Unpromised && p.Name != oracle.Recovery {
 			t.Errorf("%s does not apply: %s", p.Name, p.Detail)
 		}
 	}
