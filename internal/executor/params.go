@@ -6,6 +6,7 @@ package executor
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -26,6 +27,11 @@ const liveNoticeSlack = 500 * time.Millisecond
 func (d *Driver) params(end time.Duration) history.Params {
 	s := d.scenario
 	promises := d.calls.Promises()
+	// Every run of a subject must have the same properties, even a run in which no guarantee is left.
+	var guarantees json.RawMessage
+	if d.subject.Guarantees != nil {
+		guarantees = s.Guarantees(d.subject).Encode()
+	}
 	var ttls []time.Duration
 	for _, l := range s.Leases {
 		ttls = append(ttls, l.TTL.D())
@@ -45,7 +51,7 @@ func (d *Driver) params(end time.Duration) history.Params {
 		NoticeSlack:  time.Millisecond, // allowForHost raises it for a live run
 		Contract:     d.subject.ContractFor(promises),
 		Promises:     promises,
-		Oracle:       s.Guarantees(d.subject).Encode(),
+		Oracle:       guarantees,
 		Clients:      s.Clients,
 	}
 }
@@ -266,7 +272,9 @@ func (r *Result) dropUncheckable() {
 		p.Recovery = 0
 		r.Unchecked[oracle.Recovery] = "stale reads or faulty clocks may cause an overlap at any time"
 	}
-	r.Params.Oracle = p.Encode()
+	if len(r.Unchecked) > 0 {
+		r.Params.Oracle = p.Encode()
+	}
 }
 
 // outsideRecovery reports whether oracle.Guarantees.Recovery says nothing about the

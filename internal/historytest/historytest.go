@@ -43,7 +43,9 @@ func Parse(text string) (history.Params, history.Events) {
 			SetField(w, &s.p, &s.p.Promises, &guarantees, &s.p.Contract)
 		}
 	}
-	s.p.Oracle = guarantees.Encode()
+	if guarantees != (oracle.Guarantees{}) {
+		s.p.Oracle = guarantees.Encode()
+	}
 	return s.p, Sort(s.h)
 }
 

@@ -16,11 +16,8 @@ import (
 const maxCount = 1 << 20
 
 // Encode returns g as the value of history.Params.Oracle: a JSON object in which durations are text,
-// such as "10s". It returns nil for the zero value.
+// such as "10s".
 func (g Guarantees) Encode() json.RawMessage {
-	if g == (Guarantees{}) {
-		return nil
-	}
 	object := map[string]any{}
 	for field, value := range reflect.ValueOf(&g).Elem().Fields() {
 		if !value.IsZero() {

@@ -66,11 +66,13 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 		}
 		return basicPromises(a.PromisesFor(set), b.PromisesFor(set))
 	}
-	s.Guarantees = func(set subject.Settings) oracle.Guarantees {
-		if claimAlike(a, b, set) {
-			return a.GuaranteesFor(set)
+	if a.Guarantees != nil && b.Guarantees != nil {
+		s.Guarantees = func(set subject.Settings) oracle.Guarantees {
+			if claimAlike(a, b, set) {
+				return a.Guarantees(set)
+			}
+			return oracle.Guarantees{}
 		}
-		return oracle.Guarantees{}
 	}
 	s.ValidateSettings = func(set subject.Settings) error { return validatePair(a, b, set) }
 	if a.Program != nil {

@@ -259,6 +259,14 @@ func TestFixedLeaseWithoutDeadline(t *testing.T) {
 	}
 }
 
+// Some seeds delay the watches, and so cannot check the order of waiters. Their results must still add up.
+func TestSeedsThatDropTheOnlyGuarantee(t *testing.T) {
+	s, err := expiring{guarantees: oracle.Guarantees{FairAfter: time.Hour}}.campaign(t, "none", 12)
+	if err != nil || s.Failed > 0 || property(t, s, oracle.Fairness).Unpromised {
+		t.Errorf("%+v, error %v", s, err)
+	}
+}
+
 func TestProgramUncheckedPromises(t *testing.T) {
 	s, err := expiring{guarantees: oracle.Guarantees{GrantsFree: true}}.campaign(t, "none", 1)
 	if err != nil {
