@@ -68,11 +68,11 @@ func (a *call) freeLater(h *hold, before func(context.Context)) {
 		defer a.cleanups.done()
 		before(ctx)
 		var err error
-		var undone Revision
+		var left Revision
 		if last, _ := h.latest(); last != nil {
 			_, err = h.release(ctx, evicted.dropFrom)
-		} else if undone, err = h.undo(ctx); undone != "" && h.key == a.name && h.base == "" && a.o.deleteOnRelease {
-			a.deleteIfUnused(ctx, undone)
+		} else if left, err = h.undo(ctx); left != "" && h.key == a.name && h.base == "" && a.o.deleteOnRelease {
+			a.deleteIfUnused(ctx, left)
 		}
 		if _, foreign := errors.AsType[*FormatError](err); !isFreed(err) && !foreign {
 			return fmt.Errorf("lock %q: key %q may still name this client: %w", a.name, h.key, err)
