@@ -217,7 +217,12 @@ var errCheckHangs = errors.New("the health check has not returned")
 func (l *Lease) renewIfHealthy(ctx context.Context) error {
 	if l.o.healthCheck != nil {
 		l.setRenewErr(cmp.Or(l.RenewErr(), errCheckHangs))
-		if err := l.o.healthCheck(ctx); err != nil {
+		err := l.o.healthCheck(ctx)
+		if ctx.Err() != nil {
+			// The check has returned only because the lease has ended, and so remains the cause of that.
+			return interrupted(ctx)
+		}
+		if err != nil {
 			l.setRenewErr(fmt.Errorf("health check: %w", err))
 			return err
 		}

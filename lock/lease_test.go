@@ -237,6 +237,18 @@ func TestLostErrorHasCause(t *testing.T) {
 	}
 }
 
+// The end of the lease wakes the check, which must not then erase the cause of that end.
+func TestHangingHealthCheckRemainsTheCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		block := func(ctx context.Context) error { <-ctx.Done(); return nil }
+		l := mustAcquire(t, newClient(t, memory.New(), config("a")), "k", lock.WithHealthCheck(block))
+		time.Sleep(2 * ttl)
+		if err := l.RenewErr(); err == nil || !strings.Contains(err.Error(), "health check has not returned") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 func TestHealthCheckMayFailBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := mustAcquire(t, newClient(t, memory.New(), config("a")), "k", lock.WithHealthCheck(func(context.Context) error {
