@@ -200,6 +200,15 @@ func TestEarlierStallExplainsNothingForLibraries(t *testing.T) {
 	})
 }
 
+// A stall that is over before the acquire cannot have delayed the report of a renewal, however soon that follows.
+func TestEarlierStallDelaysNoRenewal(t *testing.T) {
+	p, h := probeHistory("fixed; store-clock! c0 100-101; acquire c0 100-101; renew c0 102-103; acquire c1 101-401")
+	p.Stalls = []history.Stall{{From: 49 * time.Millisecond, To: 99 * time.Millisecond}}
+	if got := certainty(Check(t.Context(), p, h)); got != "two-holders!" {
+		t.Errorf("got %q", got)
+	}
+}
+
 // The replicas already run during the stall. They ask for the lock, and work, from 10s on.
 func TestEarlierStallExplainsNothingForLeaders(outer *testing.T) {
 	rapid.Check(outer, func(t *rapid.T) {

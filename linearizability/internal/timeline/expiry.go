@@ -54,8 +54,8 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 	if k := p.lastRenewal(h); k != nil {
 		// The lease counts from its last renewal. A program reports its renewals itself, so a stall
 		// just before the report may have delayed the recorded time. "delay" is the length of such
-		// stalls.
-		delay := k.From - limits.WorkSlack - before(p.recorded, k.From, limits.WorkSlack)
+		// stalls. One that ended before the acquire began cannot have delayed it.
+		delay := k.From - limits.WorkSlack - before(p.withoutStallsBefore(h.Acquire.From).recorded, k.From, limits.WorkSlack)
 		return max(h.Acquire.From, k.From-delay)
 	}
 	lastRequest := func(at time.Duration) time.Duration { return p.LastRequest(h.Client, at).Time() }
