@@ -37,10 +37,7 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 				heldBefore := relied && !readers && first.To <= second.From && first.From < second.To
 				// The lease of b may have been taken over before its reply arrived. lock-linearizability reports that.
 				uses := b.CallsOf(history.OpRenew, history.OpExtend, history.OpRelease)
-				unconfirmed := b.Crash != index.Never
-				if len(uses) > 0 {
-					unconfirmed = !uses[0].Succeeded() || b.Mode == history.Shared && uses[0].Op == history.OpRelease
-				}
+				unconfirmed := len(uses) == 0 || !uses[0].Succeeded() || b.Mode == history.Shared && uses[0].Op == history.OpRelease
 				taken := p.Promises.ShortestLease > 0 && b.Acquire.From <= a.Acquire.To && unconfirmed
 				bad = bad || repeated || falls || heldBefore && !taken && b.Token < a.Token
 			}
@@ -72,7 +69,8 @@ func TestLateReplyWithLowerToken(t *testing.T) {
 		promised + late + "renew c0 10-11 fail":                   verdict.OK,
 		promised + late + "release c0 10-11":                      verdict.Violation,
 		promised + late + "renew c0 10-11; release c0 12-13 fail": verdict.Violation,
-		// The store says nothing to a holder that crashes first.
+		// The store says nothing to a holder that lets its lease expire, or crashes first.
+		promised + late + "expire c0 900":               verdict.OK,
 		promised + late + "crash c0 10":                 verdict.OK,
 		promised + late + "renew c0 10-; crash c0 11":   verdict.OK,
 		promised + late + "renew c0 10-11; crash c0 12": verdict.Violation,

@@ -224,7 +224,7 @@ func contradicts(p *timeline.Pass, lower, higher fencedHold) bool {
 // c0 holds the lock after c1, but the tokens are in the order of the grants, and they fence c0 off.
 //
 // A lock that gives c0 an old token after c1's release looks the same until c0 uses its lease. So the
-// first renewal or release of g must not have succeeded, or c0 must have crashed before it made one.
+// token is blamed only if the first renewal or release of g succeeded.
 // The release of a reader may succeed either way, because a reader may have a record of its own, which
 // a takeover need not change.
 //
@@ -235,10 +235,7 @@ func takenBeforeReply(p *timeline.Pass, g, next *index.Grant) bool {
 		return false
 	}
 	calls := g.CallsOf(history.OpRenew, history.OpExtend, history.OpRelease)
-	if len(calls) == 0 {
-		return g.Crash != index.Never
-	}
-	return !calls[0].Succeeded() || g.Mode == history.Shared && calls[0].Op == history.OpRelease
+	return len(calls) == 0 || !calls[0].Succeeded() || g.Mode == history.Shared && calls[0].Op == history.OpRelease
 }
 
 // againstCalls returns a symptom if the token of g breaks one of the three rules below, and
