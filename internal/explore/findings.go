@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore/advice"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -187,10 +187,6 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 	var kinds []verdict.SymptomKind
 	for _, m := range g.members {
 		kinds = append(kinds, m.symptom.Kind)
-		// An accompanying symptom may say more about the cause than the symptom in the title does.
-		if words := m.symptom.Kind.Describe(); words.NamesCause {
-			f.Advice = cmp.Or(f.Advice, words.Advice)
-		}
 		if !m.entry.optional {
 			f.Probes = append(f.Probes, m.run())
 		}
@@ -208,32 +204,17 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 func describeSymptom(r *executor.Result, s verdict.Symptom) finding.Finding {
 	sighted, s := workload.FirstSighting(r, s)
 	f := finding.Finding{Grade: s.Grade, Run: r, Probes: []*executor.Result{r}, Symptom: s, Shown: 1, Runs: 1}
+	f.Advice = advice.For(r, s)
 	namer := namerOf(r)
 	switch m := namer.Name(sighted, s); {
 	case m.Undeclared():
 		f.Title = s.Kind.Describe().Title + ", which only a declaration would allow"
-		f.Advice = declarationAdvice(m.Declare)
 	case r.Scenario.Probe.Script == "": // a history that was recorded elsewhere names no script and no fault
 		f.Title = s.Kind.Describe().Title
 	default:
-		f.Title, f.Advice = namer.Describe(sighted, s)
+		f.Title = namer.Title(sighted, s)
 	}
 	return f
-}
-
-// declarationAdvice tells the user how to declare c.
-func declarationAdvice(c history.Contract) string {
-	var inAdapter, inGo []string
-	if c.Lease != "" {
-		inAdapter = append(inAdapter, fmt.Sprintf("lease to %q", c.Lease))
-		inGo = append(inGo, "Lease")
-	}
-	if c.SharedByThreads {
-		inAdapter = append(inAdapter, "shared_by_threads to true")
-		inGo = append(inGo, "SharedByThreads")
-	}
-	return fmt.Sprintf("If the lock is meant to work this way, declare that: set the adapter's %s (in locktest, the subject's %s). "+
-		"This is then no violation.", strings.Join(inAdapter, " and "), strings.Join(inGo, " and "))
 }
 
 // Findings returns a finding for each decided symptom of one probe run, described as in the summary

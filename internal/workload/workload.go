@@ -72,15 +72,14 @@ type Workload interface {
 // A Namer is the part of a Workload that names failures. A failure is one symptom of one probe, and
 // a finding is a group of failures that are considered to be the same problem.
 //
-// Name and Describe are given the results of [FirstSighting], in which the probe has no fault that
+// Name and Title are given the results of [FirstSighting], in which the probe has no fault that
 // came after the symptom. So they may blame any fault of r's probe.
 type Namer interface {
 	// Name returns the mechanism of the symptom s of the run r.
 	Name(r *executor.Result, s verdict.Symptom) Mechanism
-	// Describe returns the title of a finding, and advice on what to do about it. The run r is the
-	// simplest one that shows the finding, and s is its symptom. The advice is empty if the title
-	// already makes the remedy plain.
-	Describe(r *executor.Result, s verdict.Symptom) (title, advice string)
+	// Title returns the title of a finding. The run r is the simplest one that shows the finding, and s
+	// is its symptom.
+	Title(r *executor.Result, s verdict.Symptom) string
 	// Grouping returns the rules by which the workload's failures are grouped into findings.
 	Grouping() Grouping
 }
@@ -107,11 +106,8 @@ func (Defaults) Name(r *executor.Result, s verdict.Symptom) Mechanism {
 	return ByFault(*r.Scenario.Probe, s)
 }
 
-// Describe returns the general title and advice for the kind of the symptom.
-func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice string) {
-	words := s.Kind.Describe()
-	return words.Title, words.Advice
-}
+// Title returns the general title for the kind of the symptom.
+func (Defaults) Title(_ *executor.Result, s verdict.Symptom) string { return s.Kind.Describe().Title }
 
 // Grouping returns the default rule for grouping failures into findings: two violations with the same
 // kind of symptom are one problem if their mechanisms blame the same call, such as the release. A

@@ -38,5 +38,5 @@
 //
 //	workload.go   the workload.Workload
 //	plan.go       measures the application, and chooses its probes
-//	name.go       the mechanisms, titles and advice of findings
+//	name.go       the mechanisms and titles of findings
 package leader

@@ -1,7 +1,6 @@
 package leader
 
-// This file names the failures of an application with a leader, and has the titles and advice of its
-// findings.
+// This file names the failures of an application with a leader, and has the titles of its findings.
 
 import (
 	"cmp"
@@ -88,76 +87,43 @@ func (Workload) Grouping() workload.Grouping {
 	}}
 }
 
-// Describe returns the title of a finding, and advice on what to do about it. The finding is
-// represented by the symptom s of the run r.
-func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
+// Title returns the title of a finding, which is represented by the symptom s of the run r.
+func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	p := *r.Scenario.Probe
 	cause := causeOf(p, r.Params.Contract)
 	unlocked := cause + " lets a replica work without the lock"
-	idle := cause + " leaves nobody working"
 	switch {
 	case s.Kind == verdict.ReplicaFails:
-		return "A replica fails without any fault",
-			"Its output says why. A replica that finds the lock held must wait, or exit as it always does then."
+		return "A replica fails without any fault"
 	case s.Kind == verdict.ShortLease:
-		return "The lease is shorter than --ttl",
-			"Give the application's lease with --ttl, or check the expiry that it sends to the server."
+		return "The lease is shorter than --ttl"
 	case s.Kind == verdict.RanTwice:
-		return cause + " makes a finished job run again",
-			"Read what is left to do after getting the lock, and record the job as done before releasing it."
+		return cause + " makes a finished job run again"
 	case s.Kind == verdict.Overwrite:
-		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
+		return cause + " overwrites a valid lease"
 	case p.Fault.Effect == fault.KillMain && (s.Kind != verdict.Stuck || !p.Profile.Permanent):
 		// If the lock outlasts even the crash of a whole replica, the children are not why it is stuck.
-		return cause + " leaves its children running",
-			"A child that works or keeps the lock must end with its parent. " +
-				"If a container or systemd sees to that, accept this finding in a baseline."
+		return cause + " leaves its children running"
 	case s.Kind == verdict.Stuck && p.Fault.Effect == fault.HalfOpen && !p.Profile.Permanent:
-		return "A standby is slow to recover from a half-open connection, or never does", replica.HalfOpenAdvice
+		return "A standby is slow to recover from a half-open connection, or never does"
 	case s.Kind == verdict.Stuck && s.Client == script.Victim && p.Point.Step == Leader:
-		return cause + " keeps the former leader from leading again",
-			"A replica that has lost the lead must ask for the lock again, or exit so that it is restarted."
-	case s.Kind == verdict.Stuck && p.Point.Step == Leader && r.Outcome.StandbyTookLock:
-		return idle, "A standby got the lock, but did not keep working. " +
-			"It must work or give the lock up. If it has to warm up, let it do that first."
-	case s.Kind == verdict.Stuck && (p.Fault.Impact() == fault.Kills || p.Profile.Permanent):
-		return idle, "The lock must expire, and a standby must keep trying. " +
-			"If a takeover only needs longer, configure a shorter lease and retry interval for the test."
+		return cause + " keeps the former leader from leading again"
 	case s.Kind == verdict.Stuck:
-		return idle, "After an error, a leader must go on with its work, and a standby must keep trying. " +
-			"A replica that cannot must exit, and not keep the lock."
+		return cause + " leaves nobody working"
 	case p.Fault.Impact() == fault.BreaksContract:
-		return unlocked, "The server has ended a valid lease. If that is unsafe, use fencing tokens."
+		return unlocked
 	case s.Kind == verdict.StaleHolder:
-		return cause + " holds up the work beyond the lease",
-			"Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
+		return cause + " holds up the work beyond the lease"
 	case !p.HasFault():
-		return "A replica works without the lock, with no fault",
-			"Work only while holding the lock, and renew it. " +
-				"If a standby prints such lines too, narrow --work. If the replicas share tasks, use --task."
+		return "A replica works without the lock, with no fault"
 	case p.Point.Step == Leader && s.Client != script.Victim && (p.Reaction == comesBack || p.Reaction == replica.Terminated):
-		return cause + " lets the former leader free its successor's lock",
-			"Release the lock only if it still names this replica, and check that in the same atomic request."
-	case p.Fault.Impact() == fault.Skews:
-		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
-	case p.Fault.Effect == fault.ReplicaLag:
-		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
-	case p.Reaction == cutOff:
-		return unlocked, "Count a lease from when its request was sent, and not from the reply. Stop all work before that lease ends."
-	case p.Point.Step == Takeover:
-		return cause + " lets two replicas work",
-			"Replace a stale lock in one atomic request, which fails if another replica has done so first."
-	case p.Point.Step == Starting:
-		return cause + " lets two replicas work",
-			"Take the lock in one atomic request, and work only if the server has granted it."
-	case p.Point.Step == Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):
-		return unlocked, "A replica that ends must neither start its work, nor release a lock that another holds."
-	case p.Point.Step == Standby || !ledAtFault(r.History, s):
-		return unlocked, "Work only if the server has granted the lock, and only while its lease or session is renewed. " +
-			"An error or a timeout is no grant."
+		return cause + " lets the former leader free its successor's lock"
+	case p.Fault.Impact() == fault.Skews, p.Fault.Effect == fault.ReplicaLag, p.Reaction == cutOff:
+		return unlocked
+	case p.Point.Step == Takeover, p.Point.Step == Starting:
+		return cause + " lets two replicas work"
 	}
-	return unlocked, "Stop all work before the lease ends, " +
-		"counted from the last renewal that succeeded, and as soon as the lock is lost."
+	return unlocked
 }
 
 // causeOf returns the fault of p as the beginning of a title, such as "A partition in a standby". The
@@ -189,23 +155,4 @@ func causeOf(p script.Probe, c history.Contract) string {
 		cause += ", with a slow leader,"
 	}
 	return strings.ToUpper(cause[:1]) + cause[1:]
-}
-
-// ledAtFault reports whether the replica that shows the symptom s had worked before the first fault,
-// and was not restarted between that work and s. If not, the process that shows s was not the leader
-// when the fault began, so advice on when a leader must stop working would not help.
-func ledAtFault(h history.Events, s verdict.Symptom) (led bool) {
-	disturbed := false
-	for _, e := range h {
-		switch {
-		case e.Op == history.OpFault:
-			disturbed = true
-		case e.Client != s.Client || e.Time() > s.At:
-		case e.Op == history.OpStart:
-			led = false
-		case e.Op == history.OpWork && !disturbed:
-			led = true
-		}
-	}
-	return led
 }

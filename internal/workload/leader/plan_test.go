@@ -34,25 +34,6 @@ func TestMeasureTakeover(t *testing.T) {
 	}
 }
 
-func TestAdviceToStopIsForLeaders(t *testing.T) {
-	works, cut, starts := history.Event{Op: history.OpWork}, history.Event{Op: history.OpFault}, history.Event{Op: history.OpStart}
-	for i, c := range []struct {
-		step string
-		h    history.Events
-		want bool
-	}{
-		{Leader, history.Events{starts, works, cut, works}, true},
-		{Leader, history.Events{starts, works, cut, starts, works}, false},
-		{Standby, history.Events{starts, cut, works}, false},
-	} {
-		r := &executor.Result{History: c.h}
-		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: c.step}, Fault: fault.Fault{Effect: fault.Partition}}
-		if _, advice := (Workload{}).Describe(r, verdict.Symptom{Kind: verdict.LateWork}); strings.HasPrefix(advice, "Stop") != c.want {
-			t.Errorf("%d: %s", i, advice)
-		}
-	}
-}
-
 func TestOnlyALeaseIsRenewed(t *testing.T) {
 	for _, c := range []struct {
 		lease     history.LeaseKind
@@ -62,7 +43,7 @@ func TestOnlyALeaseIsRenewed(t *testing.T) {
 		r.Params.Contract.Lease = c.lease
 		r.Scenario.Probe = &script.Probe{Fault: fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Class: fault.LockRequests}}}
 		r.Scenario.Probe.Profile.Work.Job = c.job
-		if title, _ := (Workload{}).Describe(r, verdict.Symptom{Kind: verdict.Stuck}); strings.Contains(title, "renewal") != c.want {
+		if title := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.Stuck}); strings.Contains(title, "renewal") != c.want {
 			t.Errorf("%+v: %s", c, title)
 		}
 	}

@@ -1,37 +1,26 @@
 package library
 
-// This file has the titles of a library's findings, and the advice that goes with them.
+// This file has the titles of a library's findings.
 
 import (
 	"cmp"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Describe returns the title of a finding, and advice on what to do about it. The run r is the
-// simplest one that shows the finding, and s is its symptom.
-func (w Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
-	p := *r.Scenario.Probe
-	m := w.Name(r, s)
-	switch kind := r.Params.Contract.Lease; {
-	case kind == history.Permanent && s.Kind == verdict.ShortLease:
-		return "The lease is declared permanent, but it expires", "Correct the declaration: " + declareExpiry + "."
-	case kind == history.Connection && s.Kind == verdict.TwoHolders && takenDuringPause(r):
-		return titleOf(m, p), "A pause closes no connection. If the lease expires, " + declareExpiry + "."
-	case r.Scenario.OtherSubject != "" && !p.HasFault() && s.Violates():
-		return titleOf(m, p), "If each subject passes alone, they disagree on the protocol: " +
-			"compare the keys, values and expiries in their requests."
+// Title returns the title of a finding. The run r is the simplest one that shows the finding, and s is
+// its symptom.
+func (w Workload) Title(r *executor.Result, s verdict.Symptom) string {
+	if r.Params.Contract.Lease == history.Permanent && s.Kind == verdict.ShortLease {
+		return "The lease is declared permanent, but it expires"
 	}
-	return titleOf(m, p), adviceOn(m, p, s.Grade)
+	return titleOf(w.Name(r, s), *r.Scenario.Probe)
 }
 
 // titleOf returns the title of a finding, given its mechanism m and the simplest probe p that shows
@@ -116,36 +105,4 @@ var writtenTitles = map[string]string{
 	"reuse/any/lease-lost":     "After a fault, the client loses its next lease",
 	"lock/any/call-hangs":      "A call of an undisturbed client never returns",
 	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
-}
-
-// optionalCalls has the calls that a correct library need not support, such as a reentry. It maps
-// each call to the capability that an adapter declares if its library does support the call.
-var optionalCalls = map[string]protocol.Capability{
-	script.VerbReenter:     protocol.CanReenter,
-	script.VerbReadInWrite: protocol.CanReadInWrite,
-	script.VerbDowngrade:   protocol.CanDowngrade,
-}
-
-// adviceOn says what to do about a finding, or returns "" if its title makes that plain.
-func adviceOn(m workload.Mechanism, p script.Probe, grade verdict.Grade) string {
-	calls := p.Calls()
-	refused := m.Trigger == workload.NoFault && (m.Symptom == verdict.CallFails || m.Symptom == verdict.CallHangs)
-	switch {
-	case refused && len(calls) > 0 && optionalCalls[calls[len(calls)-1].Verb()] != "":
-		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.",
-			optionalCalls[calls[len(calls)-1].Verb()])
-	case !p.HasFault() && slices.Contains(calls.Features(), script.VerbBusy):
-		return "A busy pool hands out another connection. " +
-			"If the lock belongs to a connection, keep that out of the pool from the acquire to the release."
-	case grade != verdict.GradeLimitation:
-	case m.Symptom == verdict.Stuck && m.Call == workload.LockCall:
-		return "Provide a way for an operator to free the lock."
-	case m.Call == workload.ServerCall && p.Fault.Effect == fault.StoreClock:
-		return "Let the server's clock be slewed and never stepped, or check fencing tokens."
-	case m.Call == workload.ServerCall:
-		return "Replicate synchronously, or use a store with consensus."
-	case m.Symptom == verdict.StaleHolder && !p.Profile.Renewed:
-		return "Finish well within the lease, counted from before the acquire, or use fencing tokens."
-	}
-	return m.Symptom.Describe().Advice
 }

@@ -34,10 +34,6 @@ const Server = "server"
 // that seems to hang. The fault then ends, so that the victim can shut down.
 const Terminated script.Reaction = "terminate"
 
-// HalfOpenAdvice is the advice for a replica that has not recovered in time from fault.HalfOpen.
-const HalfOpenAdvice = "A replica that only waits for the server is not told that its connection is gone. " +
-	"Set a read timeout or TCP keepalive. If it has a timeout that is longer than this wait, shorten that for the test."
-
 // Amount returns the fault.Fault.Amount with which an effect is probed, such as the length of a delay
 // or the offset of a clock. It returns 0 for an effect that needs no amount.
 func Amount(info fault.Info, lease time.Duration) int64 {

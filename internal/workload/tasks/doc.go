@@ -48,5 +48,5 @@
 //	workload.go    the workload.Workload
 //	plan.go        measures the application, and chooses its probes
 //	plan_early.go  runs the measurement and the previews side by side
-//	name.go        the mechanisms, titles and advice of findings
+//	name.go        the mechanisms and titles of findings
 package tasks

@@ -1,15 +1,12 @@
 package tasks
 
-// This file names the failures of an application with tasks, and has the titles and advice of its
-// findings.
+// This file names the failures of an application with tasks, and has the titles of its findings.
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -82,9 +79,8 @@ var taskMoments = map[string]string{
 	Requeue: " while a dead replica's task is requeued",
 }
 
-// Describe returns the title of a finding, and advice on what to do about it. The finding is
-// represented by the symptom s of the run r.
-func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
+// Title returns the title of a finding, which is represented by the symptom s of the run r.
+func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	f := taskFault(r.Scenario.Probe)
 	step := r.Scenario.Probe.Point.Step
 	race := step == Requeue && r.Scenario.Probe.Reaction == script.Brief
@@ -94,7 +90,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		step = Work
 	}
 	words := s.Kind.Describe()
-	title = words.Title + ", without any fault"
+	title := words.Title + ", without any fault"
 	if cause := f.Effect.Noun(); cause != "" {
 		if f.Impact() != fault.Skews {
 			cause += taskMoments[step]
@@ -107,25 +103,8 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		}
 		title = strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect
 	}
-	switch delivery := r.Params.Contract.Delivery; {
-	case s.Lacks != "" && f.Impact() == fault.BreaksContract:
-		return title, "The server has lost a write, or ended a lease early. No queue on it can prevent this."
-	case s.Lacks != "":
-		return title, fmt.Sprintf("Delivery is %s, which allows this. Your tasks must be able to cope with it.", delivery)
-	case f.Effect == fault.HalfOpen && s.Grade == verdict.GradeWarning:
-		return "A replica is slow to recover from a half-open connection, or never does", replica.HalfOpenAdvice
-	case s.Kind == verdict.ReplicaFails:
-		return title, "Its output says why. If the replicas race to create a schema, create it with --setup."
-	case f.Impact() == fault.Skews:
-		return title, "Time leases by the server's clock, and keep the claim of a periodic job for longer than clocks can differ."
-	case s.Kind == verdict.RanTwice && race:
-		return title, "Two replicas can requeue the same task. Check that its claim has expired and requeue it in one atomic request."
-	case s.Kind == verdict.TaskLost && f.Effect != "" && delivery == history.AtLeastOnce:
-		return title, words.Advice + " If that only takes longer, give its time with --ttl. " +
-			"If tasks may be lost, use --delivery at-most-once."
-	case s.Kind == verdict.TaskLost:
-		return title, "Check that the task does not fail, and that --load prints an ID only after it has submitted that task, " +
-			"and nothing else that looks like one."
+	if s.Lacks == "" && f.Effect == fault.HalfOpen && s.Grade == verdict.GradeWarning {
+		return "A replica is slow to recover from a half-open connection, or never does"
 	}
-	return title, words.Advice
+	return title
 }

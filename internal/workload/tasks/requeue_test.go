@@ -101,7 +101,7 @@ func TestRaceIsBlamedOnlyForTheExtraRun(t *testing.T) {
 	r := new(executor.Result)
 	r.Scenario.Probe = new(probeAtRequest(fault.DelayReply, script.Point{Step: Requeue, Index: 1}))
 	for lacks, want := range map[string]string{"": "A late reply while", "exactly-once delivery": "A crash during a task"} {
-		if title, _ := (Workload{}).Describe(r, verdict.Symptom{Kind: verdict.RanTwice, Lacks: lacks}); !strings.HasPrefix(title, want) {
+		if title := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.RanTwice, Lacks: lacks}); !strings.HasPrefix(title, want) {
 			t.Errorf("got the title %q, want %q", title, want)
 		}
 	}
