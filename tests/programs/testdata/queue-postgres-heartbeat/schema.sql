@@ -1,0 +1,5 @@
+CREATE TABLE tasks (
+    id bigserial PRIMARY KEY,
+    worker text,
+    available_at timestamptz NOT NULL DEFAULT '-infinity'
+);
