@@ -1,6 +1,6 @@
 about: A job in Node that polls for a key in etcd, and refreshes its lease before each step.
 probe: >-
-  --backend etcd --work '^importing' -- node import.js
+  --backend etcd --ttl 3s --work '^importing' -- node import.js
 bug:
   about: A waiter compares the host's name instead of the lease, so all replicas on one host think that the lock is theirs.
   file: import.js
