@@ -1,0 +1,5 @@
+about: An Agenda 6.2.6 worker on MongoDB, with jobs that are due at once.
+build: npm install --silent --no-package-lock --no-audit --no-fund
+probe: >-
+  --backend mongodb --ttl 4s --task '^begin (\S+)' --done '^end (\S+)'
+  --load 'node load.mjs' -- node worker.mjs

@@ -1,0 +1,21 @@
+import os
+import time
+
+from celery import Celery
+
+app = Celery("tasks", broker=os.environ["REDIS_URL"])
+app.conf.update(
+    task_acks_late=True,
+    task_reject_on_worker_lost=True,
+    broker_transport_options={"visibility_timeout": 2, "unacked_restore_interval": 1, "unacked_restore_throttle": 1},
+    result_backend_transport_options={"visibility_timeout": 2},
+    visibility_timeout=2,
+    worker_redirect_stdouts=False,
+)
+
+
+@app.task
+def work(id):
+    print(f"begin {id}", flush=True)
+    time.sleep(0.3)
+    print(f"end {id}", flush=True)

@@ -1,0 +1,6 @@
+about: A Django Q2 1.11.1 cluster, with the ORM broker on PostgreSQL.
+build: python3 -m venv venv && venv/bin/pip install -q -r requirements.txt
+probe: >-
+  --backend postgres --ttl 4s --task '^begin (\S+)' --done '^end (\S+)'
+  --env DJANGO_SETTINGS_MODULE=settings --setup 'venv/bin/python -m django migrate'
+  --load 'venv/bin/python load.py' -- venv/bin/python -m django qcluster
