@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // A Contract is what the author of a lock declares about it. A declaration can turn a violation
@@ -15,6 +16,9 @@ type Contract struct {
 	Lease LeaseKind `json:"lease,omitempty"`
 	// SharedByThreads declares that the lock belongs to a client, and does not exclude its threads.
 	SharedByThreads bool `json:"shared_by_threads,omitempty"`
+	// MaxClockSkew, if positive, declares that the lock needs wall clocks that differ by at most this
+	// much. Harm that follows a larger difference is a limitation.
+	MaxClockSkew Duration `json:"max_clock_skew,omitzero"`
 	// Delivery says what must happen to an interrupted task. It is set only if the clients are
 	// replicas that take turns at tasks.
 	Delivery Delivery `json:"delivery,omitempty"`
@@ -37,12 +41,13 @@ const (
 	Permanent LeaseKind = "permanent"
 )
 
-// Validate returns an error if the kind of lease or of delivery is unknown.
+// Validate returns an error if the kind of lease or of delivery is unknown, or if MaxClockSkew is
+// negative or more than a day.
 func (c Contract) Validate() error {
 	if !slices.Contains([]LeaseKind{"", Fixed, Renewed, Connection, Permanent}, c.Lease) {
 		return fmt.Errorf("unknown kind of lease %q: must be fixed, renewed, connection or permanent", c.Lease)
 	}
-	return c.Delivery.validate()
+	return cmp.Or(inRange("max_clock_skew", c.MaxClockSkew.D(), 0, 24*time.Hour), c.Delivery.validate())
 }
 
 // String describes c in English, as in "a fixed lease that the threads of a client share".
@@ -53,6 +58,9 @@ func (c Contract) String() string {
 	}[c.Lease], "a lease of an undeclared kind")
 	if c.SharedByThreads {
 		text += " that the threads of a client share"
+	}
+	if c.MaxClockSkew > 0 {
+		text += ", with clocks that differ by at most " + c.MaxClockSkew.String()
 	}
 	return text
 }

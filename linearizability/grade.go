@@ -296,10 +296,8 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	for _, c := range candidates {
 		p := t.Strictly(ctx)
 		// Add the candidate to what the lock has declared.
-		p.Contract = history.Contract{
-			Lease:           cmp.Or(c.Lease, t.Contract.Lease),
-			SharedByThreads: c.SharedByThreads || t.Contract.SharedByThreads,
-		}
+		p.Contract.Lease = cmp.Or(c.Lease, t.Contract.Lease)
+		p.Contract.SharedByThreads = c.SharedByThreads || t.Contract.SharedByThreads
 		if !t.HasReplicas() && !slices.ContainsFunc(rule.Apply(p), func(o verdict.Symptom) bool { return alike(o, s) }) {
 			return c
 		}

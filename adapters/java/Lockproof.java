@@ -92,6 +92,8 @@ public abstract class Lockproof<L> {
   protected String lease;
   /** Set it if the library says that a lock belongs to a client, and does not exclude that client's threads. */
   protected boolean sharedByThreads;
+  /** How far the wall clocks of two hosts may differ. Set it only if the library says that it needs synchronized clocks. */
+  protected Duration maxClockSkew;
   /** Set it if the library calls back on a loss, and have it call {@link Call#lost}. */
   protected boolean lossCallback;
   /** Set it if the library has read locks, and look at {@link Call#shared}. */
@@ -666,7 +668,8 @@ public abstract class Lockproof<L> {
       can.values().removeAll(List.of(false));
       answer(request, "ok", new Json().with("protocol", 1).with("name", name).with("promises", promises())
           .with("can", can.keySet()).with("permits", permits == 1 ? null : permits).with("lease_kind", lease)
-          .with("shared_by_threads", sharedByThreads).with("wall_ns", System.currentTimeMillis() * 1_000_000));
+          .with("shared_by_threads", sharedByThreads).with("max_clock_skew", maxClockSkew)
+          .with("wall_ns", System.currentTimeMillis() * 1_000_000));
     }
 
     void keepConnecting() throws InterruptedException {

@@ -43,6 +43,8 @@ const { pathToFileURL } = require('node:url')
  *   Harm that follows from the kind of lease is a violation unless that is declared.
  * @property {boolean} [sharedByThreads] Set it if the library says that a lock belongs to a client, and does not
  *   exclude that client's concurrent calls.
+ * @property {number} [maxClockSkew] How far the wall clocks of two hosts may differ, in milliseconds. Set it only
+ *   if the library says that it needs synchronized clocks.
  * @property {(env: Env) => unknown} [connect] Connects to the server. It is called again until it succeeds.
  * @property {(call: Call) => Lock | Promise<Lock>} tryAcquire Tries once to acquire call.key. Returns the
  *   lock, or null, undefined or false if another client holds it.
@@ -309,7 +311,7 @@ class Server {
       protocol: 1, name: a.name ?? 'a lock in Node', promises: a.promises?.(new Env(request)),
       can: Object.keys(can).filter(c => can[c]), permits: a.permits, wall_ns: Date.now() * 1e6,
       lease_kind: typeof a.lease === 'function' ? undefined : a.lease?.toString(),
-      shared_by_threads: Boolean(a.sharedByThreads),
+      shared_by_threads: Boolean(a.sharedByThreads), max_clock_skew: `${a.maxClockSkew ?? 0}ms`,
     })
   }
 

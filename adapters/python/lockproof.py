@@ -98,6 +98,9 @@ class Adapter:
     for good. Harm that follows from the kind of lease is a violation unless that is declared."""
     shared_by_threads = False
     """Set it if the library says that a lock belongs to a client, and does not exclude that client's threads."""
+    max_clock_skew = 0
+    """How far the wall clocks of two hosts may differ, in seconds. Set it only if the library says that it needs
+    synchronized clocks."""
     loss_callback = False
     """Set it if the library calls back on a loss, and pass it call.lost."""
     shared = False
@@ -479,7 +482,8 @@ class _Client:
         lease = {} if a.lease is None or self.has("lease") else {"lease_kind": str(a.lease)}
         name = a.name or type(a).__name__
         self.answer(request, protocol=1, name=name, promises=a.promises(), can=[c for c in can if can[c]],
-                    wall_ns=int(time.time() * 1e9), shared_by_threads=bool(a.shared_by_threads), **permits, **lease)
+                    wall_ns=int(time.time() * 1e9), shared_by_threads=bool(a.shared_by_threads),
+                    max_clock_skew=f"{a.max_clock_skew or 0:f}s", **permits, **lease)
 
     def connect(self):
         while True:

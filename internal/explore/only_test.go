@@ -36,7 +36,7 @@ func TestCheckOnly(t *testing.T) {
 		map[string]string{"leader/0/partiton": "leader/0/partition", "hold/0/partition": "", "claim/": "", "A.acquire": ""},
 	}, {
 		tasks,
-		`in-turn together work/0/crash/backlog idle/0/partition/resets claim/7/reset-reply ack/1/clock-ahead
+		`in-turn together work/0/crash/backlog idle/0/partition/resets claim/7/reset-reply ack/1/clock-ahead ack/1/clock-ahead/beyond-bound
 		requeue/1/delay-reply/brief requeue/2/delay-request/brief server/0/store-down`,
 		map[string]string{"claim/1/crahs": "claim/1/crash", "leader/0/partition": "", "ack/1/pause": ""},
 	}} {

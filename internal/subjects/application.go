@@ -27,6 +27,8 @@ type Application struct {
 	// TTL declares how long the program's lease lasts after a request of its lock. If it is 0, the lease is checked
 	// only if those requests state it. With tasks, it is how long that of a dead replica may wait.
 	TTL history.Duration `json:"ttl,omitzero"`
+	// MaxClockSkew, if positive, declares how far the wall clocks of the program's hosts may differ.
+	MaxClockSkew history.Duration `json:"max_clock_skew,omitzero"`
 	// Setup and Load are optional commands for sh. Setup runs before the replicas of each probe start, and Load
 	// beside them, again whenever it exits.
 	Setup string `json:"setup,omitempty"`
@@ -36,9 +38,14 @@ type Application struct {
 	Env []string `json:"env,omitempty"`
 }
 
+// Contract returns what the user has declared about the program.
+func (a *Application) Contract() history.Contract {
+	return history.Contract{MaxClockSkew: a.MaxClockSkew, Delivery: a.Delivery}
+}
+
 var variableName = regexp.MustCompile(`^[A-Za-z_][\w.-]*(=|$)`)
 
-// Validate returns an error if a has no command, a negative ttl, an invalid pattern or an invalid variable.
+// Validate returns an error if a has no command, a negative ttl, or an invalid pattern, variable or contract.
 func (a *Application) Validate() error {
 	if len(a.Command) == 0 {
 		return errors.New("the application has no command")
@@ -55,7 +62,7 @@ func (a *Application) Validate() error {
 			return fmt.Errorf("%q is not the name of a variable; --env takes NAME or NAME=VALUE", name)
 		}
 	}
-	return a.validateTasks()
+	return cmp.Or(a.validateTasks(), a.Contract().Validate())
 }
 
 func (a *Application) validateTasks() error {
@@ -65,7 +72,7 @@ func (a *Application) validateTasks() error {
 	case a.Task == "" && (a.Done != "" || a.Delivery != ""):
 		return errors.New("--done and --delivery need --task")
 	}
-	return cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done), history.Contract{Delivery: a.Delivery}.Validate())
+	return cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done))
 }
 
 func validateTaskPattern(flag, pattern string) error {

@@ -10,6 +10,9 @@ import (
 // ContractFor returns the contract of a lock that makes the promises p. A promise that grants never expire
 // declares a permanent lease.
 func (s Subject) ContractFor(p history.Promises) history.Contract {
+	if s.Application != nil {
+		return s.Application.Contract()
+	}
 	c := s.Contract
 	if c.Lease == "" && p.ShortestLease == history.Forever {
 		c.Lease = history.Permanent

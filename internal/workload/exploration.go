@@ -204,3 +204,13 @@ func (e *Exploration) NoteNoRequests(r *executor.Result, dir string, ownProcess 
 	}
 	e.NoteNotTested("faults at file calls", why+", so only chance shows a race")
 }
+
+// ForContract returns the probes that stand for the given ones, under the contract that the subject
+// declares; see script.Probe.ForContract.
+func (e *Exploration) ForContract(probes ...script.Probe) (all []script.Probe) {
+	declared := e.Subject.ContractFor(e.Scenario.Promises(e.Subject))
+	for _, p := range probes {
+		all = append(all, p.ForContract(declared)...)
+	}
+	return all
+}

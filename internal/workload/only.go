@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 )
 
@@ -74,6 +75,10 @@ func standsIn(p script.Probe, name string) bool {
 // Exploration.LookUp. A possible probe at one request stands for that probe at every request of its
 // step. The subjects parameter names the workload's subjects in the error, as in "a library".
 func CheckName(name string, possible []script.Probe, subjects string) error {
+	// The subject has not been asked yet, so allow for any bound on the skew of its clocks.
+	for _, p := range possible {
+		possible = append(possible, p.ForContract(history.Contract{MaxClockSkew: 1})[1:]...)
+	}
 	_, rest, _ := strings.Cut(name, "/")
 	number, _, _ := strings.Cut(rest, "/")
 	index, _ := strconv.Atoi(number) // 0 if the name has no number

@@ -55,6 +55,10 @@ type Symptom struct {
 	Events []int `json:"events,omitempty"`
 }
 
+// LacksSkewTolerance is the Symptom.Lacks of harm that shows after the wall clocks have differed by more
+// than history.Contract.MaxClockSkew.
+const LacksSkewTolerance = "a defense against more clock skew than it declares"
+
 // Violates reports whether the symptom makes the verdict a violation.
 func (s Symptom) Violates() bool { return s.Grade == GradeViolation && !s.Undecided }
 

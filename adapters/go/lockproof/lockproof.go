@@ -57,6 +57,9 @@ type Adapter[L any] struct {
 	// SharedByThreads declares that a lock belongs to a client, and does not exclude that client's goroutines.
 	// Set it only if the library says so.
 	SharedByThreads bool
+	// MaxClockSkew is how far the wall clocks of two hosts may differ. Set it only if the library says that it
+	// needs synchronized clocks.
+	MaxClockSkew time.Duration
 	// Connect connects to the server. It is called again until it succeeds.
 	Connect func(Env) error
 	// TryAcquire tries once to acquire call.Key, and returns ErrHeld if another client holds it. The
@@ -570,7 +573,7 @@ func (s *server[L]) describe(r request, many bool) {
 	}
 	slices.Sort(can)
 	m := message{"protocol": 1, "name": cmp.Or(s.Name, "a lock in Go"), "can": can, "permits": s.Permits, "wall_ns": time.Now().UnixNano()}
-	m["lease_kind"], m["shared_by_threads"] = s.Lease, s.SharedByThreads
+	m["lease_kind"], m["shared_by_threads"], m["max_clock_skew"] = s.Lease, s.SharedByThreads, s.MaxClockSkew.String()
 	if s.Promises != nil {
 		m["promises"] = s.Promises(r.Env)
 	}

@@ -131,6 +131,9 @@ func applicationLine(a *subjects.Application) (line string) {
 			line += " --" + flag[0] + " " + humanize.ShellQuote(flag[1])
 		}
 	}
+	if a.MaxClockSkew > 0 {
+		line += " --max-clock-skew " + a.MaxClockSkew.String()
+	}
 	line += " --"
 	for _, word := range a.Command {
 		line += " " + humanize.ShellQuote(word)

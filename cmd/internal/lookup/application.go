@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -55,6 +56,7 @@ func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Task, "task", "", "like --work, a `regexp` for the beginning of a task; its group is the task's ID")
 	fl.StringVar(&f.Done, "done", "", "like --task, a `regexp` for the end of a task")
 	fl.StringVar((*string)(&f.Delivery), "delivery", "", "the `guarantee` for an interrupted task: at-least-once (default) or at-most-once")
+	fl.DurationVar((*time.Duration)(&f.MaxClockSkew), "max-clock-skew", 0, "how far the wall clocks of the program's hosts may differ, if it needs synchronized clocks")
 	fl.StringVar(&f.Setup, "setup", "", "a shell `command` that prepares the server for the program")
 	fl.StringVar(&f.Load, "load", "", "a shell `command` that gives the program work; it is repeated when it exits")
 	fl.StringArrayVar(&f.Env, "env", nil, "pass the variable `NAME[=VALUE]` to the program, --setup and --load (repeatable)")
@@ -68,6 +70,10 @@ func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
 		return fmt.Errorf("%s takes no argument, but got %q; a program follows --", cmd.CommandPath(), args[0])
+	case len(args) == 0 && changed("max-clock-skew"):
+		return errors.New("--max-clock-skew describes a program after --; a library declares max_clock_skew in its adapter")
+	case changed("max-clock-skew") && f.MaxClockSkew <= 0:
+		return fmt.Errorf("--max-clock-skew is %s and must be positive, since no two clocks agree exactly", f.MaxClockSkew)
 	case len(args) == 0 && (cmd.ArgsLenAtDash() == 0 || described):
 		return errors.New("flags such as --work, --task and --env describe a program, which must follow --")
 	case len(args) > 0 && (changed("subject") || changed("processes")):

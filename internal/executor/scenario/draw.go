@@ -85,6 +85,10 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	if s.Plan == nil {
 		s.Plan = fault.Generate(sim.NewRandom(seed), g)
 	}
+	// A larger skew than the subject declares would excuse everything that follows it.
+	if bound := subject.Contract.MaxClockSkew; bound > 0 && ratePPM == 0 {
+		s.Plan = s.Plan.WithinSkew(bound.D())
+	}
 	return s.withPrologue(), nil
 }
 

@@ -31,6 +31,9 @@ type Probe struct {
 	// Second is the second fault, or zero. It either hits a request that the victim sends only because
 	// of the first fault, such as a retry, or is CutOff.
 	Second Second `json:"second,omitzero"`
+	// BeyondBound is set if the fault makes a wall clock differ from the others by more than the
+	// subject declares. Another probe has the same fault at the declared size.
+	BeyondBound bool `json:"beyond_bound,omitempty"`
 	// Strict makes the checker report as a violation what would otherwise be a limitation or a
 	// warning.
 	Strict bool `json:"strict,omitempty"`
@@ -100,6 +103,9 @@ func (p Probe) Name() string {
 	if p.Reaction != Stays {
 		name += "/" + string(p.Reaction)
 	}
+	if p.BeyondBound {
+		name += "/beyond-bound"
+	}
 	if p.Then != "" {
 		name += "/" + p.Then
 	}
@@ -119,6 +125,20 @@ func (p Probe) FaultName() string {
 		return "clock-behind"
 	}
 	return "clock-ahead"
+}
+
+// ForContract returns the probes that stand for p if the subject declares c. That is p alone, unless
+// p shifts a wall clock by more than c.MaxClockSkew. Then the first probe shifts the clock by just that
+// much, which tests the declaration, and the second shows what the whole shift would do.
+func (p Probe) ForContract(c history.Contract) []Probe {
+	bound, shift := c.MaxClockSkew.D(), p.Fault.ClockError(0)
+	if bound == 0 || shift.Abs() <= bound {
+		return []Probe{p}
+	}
+	within, beyond := p, p
+	within.Fault.Amount = min(max(p.Fault.Amount, -int64(bound)), int64(bound))
+	beyond.BeyondBound = true
+	return []Probe{within, beyond}
 }
 
 // FindScript returns the script that p names, or the zero Script if the name is unknown.

@@ -111,3 +111,14 @@ func TestWallClockTakeover(t *testing.T) {
 		})
 	}
 }
+
+// If a random run exceeded the declared skew, that would excuse all the rest of it.
+func TestRandomFaultsStayWithinDeclaredSkew(t *testing.T) {
+	base := light(fixture.Default(t, "skew-exceeded", "clock"))
+	subject := fixture.Subject(t, base)
+	subject.Contract.MaxClockSkew = base.TTL / 10 // its Config.MaxClockSkew
+	s := campaign(t, Campaign{Base: base, Subject: subject, First: fixture.FirstSeed(t), Seeds: 5, Workers: 2})
+	if p := property(t, s, verdict.MutualExclusion); p.Verdict != verdict.OK || p.Lacks != "" {
+		t.Errorf("mutual exclusion is %s: %s", p.Verdict, p.Detail)
+	}
+}

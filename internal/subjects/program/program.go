@@ -91,7 +91,8 @@ func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subje
 
 // description validates and converts the response to Describe.
 func description(a protocol.Response) (Description, error) {
-	d := Description{Name: a.Name, Can: a.Can, Contract: history.Contract{Lease: a.LeaseKind, SharedByThreads: a.SharedByThreads}}
+	d := Description{Name: a.Name, Can: a.Can}
+	d.Contract = history.Contract{Lease: a.LeaseKind, SharedByThreads: a.SharedByThreads, MaxClockSkew: a.MaxClockSkew}
 	if a.Wall != 0 {
 		d.Wall = time.Unix(0, a.Wall)
 	}

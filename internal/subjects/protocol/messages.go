@@ -201,9 +201,10 @@ type Description struct {
 	Name     string          `json:"name,omitempty"`
 	Promises json.RawMessage `json:"promises,omitempty"`
 	Can      []Capability    `json:"can,omitempty"`
-	// LeaseKind and SharedByThreads declare the lock's history.Contract.
+	// LeaseKind, SharedByThreads and MaxClockSkew declare the lock's history.Contract.
 	LeaseKind       history.LeaseKind `json:"lease_kind,omitempty"`
 	SharedByThreads bool              `json:"shared_by_threads,omitempty"`
+	MaxClockSkew    history.Duration  `json:"max_clock_skew,omitzero"`
 	// Permits is the number of permits of a semaphore. It is short for the promise "holders".
 	Permits int `json:"permits,omitempty"`
 }

@@ -23,8 +23,9 @@ import (
 func mayBeFollowed(p script.Probe) bool {
 	single := p.Point.Step != "" && !p.IsFollowUp()
 	// A probe with the reaction script.Overlaps gets no follow-ups, because its victim already makes
-	// a further call, during the fault.
-	return single && p.Reaction != script.Overlaps && !needsOwn(p)
+	// a further call, during the fault. Nor does one that is BeyondBound. All harm in its follow-ups
+	// would be excused, and they would stand for those of other parents.
+	return single && p.Reaction != script.Overlaps && !p.BeyondBound && !needsOwn(p)
 }
 
 // withstood reports whether the probe x was selected by the user, and has run without a violation.

@@ -106,7 +106,7 @@ func (e *planner) previewFaults(m history.Profile, once *executor.Result) (probe
 			}
 		}
 	}
-	return filter(probes, func(p script.Probe) bool { return e.Unsupported[p.FaultName()] == "" })
+	return filter(e.ForContract(probes...), func(p script.Probe) bool { return e.Unsupported[p.FaultName()] == "" })
 }
 
 // requestsOfOnce returns the requests of the victim's acquire and those of its release in r, a run of

@@ -296,7 +296,9 @@ func (e *planner) planPoint(p script.Probe, q request, known bool) {
 		// A known point gets only a few faults, and only if the victim does nothing in the step but
 		// hold its lease.
 		if !known || step.Holds() && inEveryHold(p) {
-			e.Add(p)
+			for _, sized := range e.ForContract(p) {
+				e.Add(sized)
+			}
 		}
 	}
 }

@@ -224,7 +224,7 @@ func (e *Planner) AddSupported(probes []script.Probe) {
 	lacks, _ := world.Lacks(kind, e.Subject)                // after an error, unsupported probes may be planned, and fail when played
 	parsed := slices.ContainsFunc(e.Calm.Requests, func(q wire.Request) bool { return !q.Opaque })
 	conflicts := slices.ContainsFunc(e.Calm.Requests, func(q wire.Request) bool { return q.Conflicts })
-	for _, p := range probes {
+	for _, p := range e.ForContract(probes...) {
 		switch err := lacks.Check(p.Fault); {
 		case err != nil && len(e.Only) == 0:
 			// The backend cannot inject the fault, so leave the probe out. This case does not apply if the

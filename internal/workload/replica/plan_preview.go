@@ -25,7 +25,7 @@ func (e *Planner) PreviewWith(probes []script.Probe, m history.Profile) {
 	for i := range probes {
 		probes[i].Profile = m
 	}
-	e.Preview(probes)
+	e.Preview(e.ForContract(probes...))
 }
 
 // PreviewLikely is like PreviewWith, but takes only the probes that are likely to find a bug, the likeliest

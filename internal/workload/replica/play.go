@@ -278,6 +278,9 @@ func markTimeouts(h history.Events, requests []wire.Request, lease time.Duration
 func Params(kind history.Kind, s scenario.Scenario, ttl history.Duration) history.Params {
 	m := s.Probe.Profile
 	contract := history.Contract{}
+	if s.Application != nil {
+		contract = s.Application.Contract()
+	}
 	switch {
 	case m.Deadline: // the application's requests state the lease
 		ttl = m.Lease

@@ -63,13 +63,14 @@ func WithoutSecrets(a *subjects.Application) *subjects.Application {
 		return secrets.String(text)
 	}
 	shown := &subjects.Application{
-		Work:     a.Work,
-		Task:     a.Task,
-		Done:     a.Done,
-		Delivery: a.Delivery,
-		TTL:      a.TTL,
-		Setup:    mask(a.Setup),
-		Load:     mask(a.Load),
+		Work:         a.Work,
+		Task:         a.Task,
+		Done:         a.Done,
+		Delivery:     a.Delivery,
+		TTL:          a.TTL,
+		MaxClockSkew: a.MaxClockSkew,
+		Setup:        mask(a.Setup),
+		Load:         mask(a.Load),
 	}
 	for _, pattern := range []*string{&shown.Work, &shown.Task, &shown.Done} {
 		if secrets.String(*pattern) != *pattern {

@@ -38,6 +38,7 @@ func (r Rule) Apply(p *Pass) []verdict.Symptom {
 		r.Check(p)
 		p.attribute(r)
 	}
+	p.excuseSkew()
 	for i := range p.Symptoms {
 		p.Symptoms[i].Property = r.Property
 	}

@@ -47,7 +47,8 @@ func describe(t *testing.T, p program) {
 		"asking": {can: []protocol.Capability{"loss", "read_in_write", "reentrant", "shared"}},
 		"full": {
 			[]protocol.Capability{"close", "downgrade", "expiry", "loss", "many_clients", "reentrant", "shared"}, 3,
-			history.Promises{ShortestLease: ttl, Tokens: true}, history.Contract{Lease: history.Renewed, SharedByThreads: true},
+			history.Promises{ShortestLease: ttl, Tokens: true},
+			history.Contract{Lease: history.Renewed, SharedByThreads: true, MaxClockSkew: history.Duration(250 * time.Millisecond)},
 		},
 	} {
 		d := p.start(t, variant)
@@ -65,7 +66,7 @@ func describe(t *testing.T, p program) {
 			promises != want.promises {
 			t.Errorf("%s: got %+v with %+v, want %+v", variant, a, promises, want)
 		}
-		if got := (history.Contract{Lease: a.LeaseKind, SharedByThreads: a.SharedByThreads}); got != want.contract {
+		if got := (history.Contract{Lease: a.LeaseKind, SharedByThreads: a.SharedByThreads, MaxClockSkew: a.MaxClockSkew}); got != want.contract {
 			t.Errorf("%s: declares %s, want %s", variant, got, want.contract)
 		}
 	}

@@ -125,6 +125,7 @@ func (y *toy) adapter(variant string) lockproof.Adapter[string] {
 		a.Acquire = func(ctx context.Context, c call) (string, error) { return y.ask(ctx, "acquire", c.Key, c) }
 		a.Token = func(string) uint64 { return 1<<53 + 1 }
 		a.Lease, a.SharedByThreads, a.Reenter, a.NoReadInWrite = "renewed", true, reenter, true
+		a.MaxClockSkew = 250 * time.Millisecond
 		a.Downgrade = func(ctx context.Context, lock string, c call) (string, error) {
 			return y.ask(ctx, "downgrade", lock, c)
 		}

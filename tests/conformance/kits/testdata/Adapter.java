@@ -64,6 +64,7 @@ public class Adapter extends Lockproof<String> {
   static class Full extends Adapter {
     Full() {
       lossCallback = shared = sharedByThreads = needsExpiry = true;
+      maxClockSkew = Duration.ofMillis(250);
       permits = 3;
       lease = "renewed";
       readInWrite = false;

@@ -55,6 +55,7 @@ const plain = {
 const full = {
   ...plain, lossCallback: true, shared: true, needsExpiry: true, permits: 3, lease: 'renewed', readInWrite: false,
   sharedByThreads: true,
+  maxClockSkew: 250,
   acquire: call => ask('acquire', call.key, call),
   token: () => 2n ** 53n + 1n,
   reenter: (lock, call) => ask('reenter', lock, call),

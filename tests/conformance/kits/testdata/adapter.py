@@ -70,6 +70,7 @@ class Plain(lockproof.Adapter):
 
 class Full(Plain):
     loss_callback = shared = shared_by_threads = needs_expiry = True
+    max_clock_skew = 0.25
     permits, lease, read_in_write = 3, "renewed", False
 
     def acquire(self, call):
