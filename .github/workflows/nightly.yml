@@ -11,13 +11,13 @@ env:
   LOCKPROOF_DOCKER: "off"
 
 jobs:
-  # The stages of ".ci/run full" that ci.yml runs only in part, or not at all, and the corpus
-  # of reported bugs.
+  # The stages of ".ci/run full" that ci.yml runs only in part, or not at all, the corpus
+  # of reported bugs and the ordinary programs.
   full:
     strategy:
       fail-fast: false
       matrix:
-        stages: [servers unit, servers race, servers examples, servers smoke, fuzz spec kits release, corpus]
+        stages: [servers unit, servers race, servers examples, servers smoke, fuzz spec kits release, corpus, programs]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
