@@ -10,9 +10,6 @@ type Description struct {
 	// Effect completes a sentence that begins with the cause of the symptom. For example, the
 	// Effect "gives two holders" is used in "A late release gives two holders".
 	Effect string
-	// Advice tells the author of the lock what to do about the symptom. It is empty if the remedy
-	// depends on the cause.
-	Advice string
 	// NamesCause reports that Title already says what is wrong with the lock, so that it does not
 	// matter which call or fault showed the symptom. The ID of such a finding begins with
 	// "lock/any" instead of naming a call and a fault.
@@ -80,60 +77,46 @@ var descriptions = map[SymptomKind]Description{
 		Title:      "A holder keeps using a lease that has ended",
 		Effect:     "leaves a stale holder",
 		NamesCause: true,
-		Advice: "A paused or cut-off holder overlaps the next one. " +
-			"If that is unsafe, check fencing tokens at the protected resource.",
 	},
 	SharedByThreads: {
 		Title:      "Threads of one client do not exclude each other",
 		Effect:     "lets two threads in",
 		NamesCause: true,
-		Advice:     "Give each thread its own client, or put a local mutex in front of the lock.",
 	},
 	LeaseDropped: {
 		Title:      "A brief fault costs the holder its lease",
 		Effect:     "costs the holder its lease",
 		NamesCause: true,
-		Advice:     "Retry a renewal that fails, until the lease ends.",
 	},
 	Blocked: {
 		Title:  "A brief fault blocks the lock for a lease",
 		Effect: "blocks the lock for a lease",
-		Advice: "After an error, find out whether the request was applied, and finish or undo it.",
 	},
 	ShortLease: {
 		Title:      "The lease is shorter than the ttl",
 		Effect:     "shortens the lease",
 		NamesCause: true,
-		Advice: "Check the unit and the rounding of the expiry that is sent to the server. " +
-			"If the library ignores the ttl, give its own lease with --ttl.",
 	},
 	StaleRenewal: {
 		Title:      "A renewal succeeds after another client has held the lock",
 		Effect:     "renews a lost lease",
 		NamesCause: true,
-		Advice:     "Renew only if the lock still names this lease, in one atomic request. Otherwise report the loss.",
 	},
 	LostAfterRelease: {
 		Title:      "The loss signal comes after a successful release",
 		Effect:     "signals a loss after the release",
 		NamesCause: true,
-		Advice:     "Stop the renewals before the release, and ignore the result of one that is under way.",
 	},
 	RanTwice: {
 		Title:  "A task runs twice",
 		Effect: "makes a task run twice",
-		Advice: "Claim a task in one atomic request, run it only if that succeeds, and renew the claim meanwhile. " +
-			"Keep the claim of a periodic job after the work.",
 	},
 	TaskLost: {
 		Title:  "A task is lost",
 		Effect: "loses a task",
-		Advice: "Keep a task in the store until it is done, and return it to the queue when its claim expires.",
 	},
 	TakesNoTasks: {
 		Title:  "A replica takes no more tasks",
 		Effect: "stops a replica from taking tasks",
-		Advice: "After an error, reconnect and go on, or exit so that a supervisor starts a new process. " +
-			"Check too that tasks keep coming.",
 	},
 }

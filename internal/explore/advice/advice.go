@@ -1,8 +1,15 @@
-// Package advice says what to do about a finding.
+// Package advice says what to do about a finding. Begin with [For].
+//
+// Wrong advice sends a maintainer to the wrong line, so no advice is better. Each piece has a premise, which must be
+// observed in the run whose story the report shows, and the advice begins by saying what was observed. The name of the
+// probe is never a premise: it says what was tried, and not what happened.
+//
+// To add a piece, add a row to the table of its workload. tests/verdicts/advice.txt shows which
+// recorded bugs then get it.
 package advice
 
 import (
-	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/history"
@@ -10,25 +17,36 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// For returns the advice on the symptom s of the run r, or "".
-func For(_ *executor.Result, s verdict.Symptom) string {
-	if s.Declare != (history.Contract{}) {
-		return declarationAdvice(s.Declare)
-	}
-	return s.Kind.Describe().Advice
+// A piece is one piece of advice.
+type piece struct {
+	// symptoms are those that the piece can explain, or nil for all.
+	symptoms kinds
+	// premise returns a sentence that says what the run shows, or "" if the run does not show it. It is nil
+	// if the symptom itself is the premise.
+	premise func(*scene) string
+	remedy  string
 }
 
-// declarationAdvice tells the user how to declare c.
-func declarationAdvice(c history.Contract) string {
-	var inAdapter, inGo []string
-	if c.Lease != "" {
-		inAdapter = append(inAdapter, fmt.Sprintf("lease to %q", c.Lease))
-		inGo = append(inGo, "Lease")
+type kinds []verdict.SymptomKind
+
+// For returns the advice on the symptom s of the run r: the first piece whose premise holds, or "".
+func For(r *executor.Result, s verdict.Symptom) string {
+	own := ofLibraries
+	switch {
+	case r.Params.Kind == history.KindTasks:
+		own = ofTasks
+	case r.Params.HasReplicas():
+		own = ofLeaders
 	}
-	if c.SharedByThreads {
-		inAdapter = append(inAdapter, "shared_by_threads to true")
-		inGo = append(inGo, "SharedByThreads")
+	x := newScene(r, s)
+	for _, p := range slices.Concat(ofAll, own) {
+		switch {
+		case p.symptoms != nil && !slices.Contains(p.symptoms, s.Kind):
+		case p.premise == nil:
+			return p.remedy
+		case p.premise(x) != "":
+			return strings.TrimSpace(p.premise(x) + " " + p.remedy)
+		}
 	}
-	return fmt.Sprintf("If the lock is meant to work this way, declare that: set the adapter's %s (in locktest, the subject's %s). "+
-		"This is then no violation.", strings.Join(inAdapter, " and "), strings.Join(inGo, " and "))
+	return ""
 }

@@ -1,0 +1,111 @@
+package advice
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// tests/verdicts has the advice on the bugs of libraries. These tests are for what its histories lack.
+
+const ms = time.Millisecond
+
+func did(at time.Duration, client int, op history.Op) history.Event {
+	return history.Event{At: int64(at), Client: client, Op: op, Phase: history.Info}
+}
+
+func works(at time.Duration, client int) history.Event { return did(at, client, history.OpWork) }
+
+func asks(at time.Duration, client int) history.Event { return did(at, client, history.OpRequest) }
+
+func hit(at time.Duration, client int, effect fault.Effect, phase history.Phase) history.Event {
+	return history.Event{At: int64(at), Client: client, Op: history.OpFault, Phase: phase, Fault: &fault.Fault{Effect: effect, Target: client}}
+}
+
+// onLateWork returns the advice if the last event is late work of c0, with a lease of a second.
+func onLateWork(h history.Events, requests ...wire.Request) string {
+	s := verdict.Symptom{Kind: verdict.LateWork, At: h[len(h)-1].Time()}
+	for i := range h {
+		s.Events = append(s.Events, i)
+	}
+	p := history.Params{Kind: history.KindLeader, TTL: time.Second, Profile: &history.Profile{Work: history.Work{Every: 1}}}
+	return For(&executor.Result{Params: p, History: h, Requests: requests}, s)
+}
+
+func TestLeaders(t *testing.T) {
+	const begins, ends = history.Invoke, history.OK
+	for name, c := range map[string]struct {
+		h    history.Events
+		want string // the beginning of the remedy, or "" for no advice
+	}{
+		"a race without a fault": {history.Events{asks(1*ms, 0), asks(2*ms, 1), works(3*ms, 0), works(4*ms, 1), works(2000*ms, 0)}, ""},
+		"a race with a late request": {history.Events{
+			hit(1*ms, 0, fault.DelayRequest, begins), works(20*ms, 1), hit(21*ms, 0, fault.DelayRequest, ends), works(30*ms, 0),
+		}, "Take the lock"},
+		"no renewal":    {history.Events{asks(1*ms, 0), works(2*ms, 0), asks(500*ms, 1), works(1100*ms, 1), works(1200*ms, 0)}, "Renew the lease"},
+		"a wrong clock": {history.Events{works(1*ms, 0), hit(2*ms, 1, fault.ClockJump, begins), works(50*ms, 1), works(200*ms, 0)}, "Time a lease"},
+		"a wrong clock and a slow network": {history.Events{
+			works(1*ms, 0), hit(2*ms, 0, fault.Latency, begins), hit(3*ms, 1, fault.ClockJump, begins), works(1100*ms, 1), works(1300*ms, 0),
+		}, ""},
+		"a leader that is cut off":  {history.Events{works(1*ms, 0), hit(2*ms, 0, fault.Partition, begins), works(1100*ms, 1), works(1300*ms, 0)}, "Stop the work"},
+		"a standby that is cut off": {history.Events{works(1*ms, 1), hit(2*ms, 0, fault.Partition, begins), works(1300*ms, 0)}, ""},
+		"a former leader that was restarted": {history.Events{
+			works(1*ms, 0), hit(2*ms, 0, fault.Partition, begins), did(500*ms, 0, history.OpStart), works(1100*ms, 1), works(1300*ms, 0),
+		}, ""},
+		"children that live on": {history.Events{works(1*ms, 0), hit(2*ms, 0, fault.KillMain, begins), works(1100*ms, 1), works(1300*ms, 0)}, "A child must"},
+	} {
+		if got := onLateWork(c.h); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// A release that checks the holder's ID still ends the wrong lease if both leases have that ID.
+func TestLateReleaseOfALeader(t *testing.T) {
+	release := wire.Request{Reply: "1", Deletes: &wire.Deletion{}, Sent: 10 * ms, Delivered: 100 * ms}
+	retake := wire.Request{Reply: "OK", Lease: time.Second, Sent: 50 * ms, Delivered: 50 * ms}
+	if got := onLateWork(history.Events{works(1*ms, 0), works(60*ms, 0), works(120*ms, 1), works(200*ms, 0)}, release, retake); !strings.HasSuffix(got, ownID) {
+		t.Errorf("its own release: %q", got)
+	}
+	release.Client = 2
+	if got := onLateWork(history.Events{works(60*ms, 0), works(120*ms, 1), works(200*ms, 0)}, release, retake); got != "" {
+		t.Errorf("a deletion by a replica that never led: %q", got)
+	}
+}
+
+func TestOnlyARenewedLeaseIsToldToRetry(t *testing.T) {
+	grant, lost := did(1*ms, 0, history.OpAcquire), did(12*ms, 0, history.OpLost)
+	grant.Phase, grant.Lock, grant.Grant, lost.Lock, lost.Grant = history.OK, "a", 1, "a", 1
+	for _, renewed := range []bool{false, true} {
+		r := &executor.Result{Params: history.Params{Kind: history.KindLibrary, TTL: time.Second, Profile: &history.Profile{Renewed: renewed}}}
+		r.History = history.Events{grant, hit(10*ms, 0, fault.ResetReply, history.Invoke), hit(11*ms, 0, fault.ResetReply, history.OK), lost}
+		if got := For(r, verdict.Symptom{Kind: verdict.LeaseDropped, Lock: "a", At: 12 * ms}); strings.Contains(got, "Retry") != renewed {
+			t.Errorf("renewed %t: %q", renewed, got)
+		}
+	}
+}
+
+func TestRepeatedTasks(t *testing.T) {
+	task := func(at time.Duration, client int, phase history.Phase) history.Event {
+		return history.Event{At: int64(at), Client: client, Op: history.OpTask, Phase: phase, Task: "7"}
+	}
+	first := task(1*ms, 0, history.Invoke)
+	for want, h := range map[string]history.Events{
+		"Claim a task":    {first, task(5*ms, 1, history.Invoke)},
+		"Renew the claim": {first, task(900*ms, 1, history.Invoke)},
+		"":                {first, task(300*ms, 0, history.OK), task(900*ms, 1, history.Invoke)},
+	} {
+		r := &executor.Result{Params: history.Params{Kind: history.KindTasks, TTL: time.Second, Profile: new(history.Profile)}, History: h}
+		r.Params.Profile.Work.Tasks = history.TaskProfile{Ends: true, Loaded: true}
+		got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "7", Client: 1, At: h[len(h)-1].Time()})
+		if (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

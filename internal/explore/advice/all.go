@@ -1,0 +1,88 @@
+package advice
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// ofAll has the advice that applies to every workload.
+var ofAll = []piece{
+	{nil, undeclared, "If the lock is meant to work this way, declare that."},
+	{nil, serverClockJumped, "Let that clock be slewed and never stepped."},
+	{nil, serverLostWrite, "Replicate synchronously, or use a store with consensus."},
+	{
+		kinds{verdict.TwoHolders, verdict.LateWork, verdict.LeaseLost, verdict.Overwrite, verdict.RanTwice}, onlyClocksWrong,
+		"Time a lease with a monotonic clock or the server's, and do not compare the wall clocks of two hosts.",
+	},
+	{
+		kinds{verdict.Stuck, verdict.TaskLost, verdict.TakesNoTasks}, halfOpen,
+		"Set a read timeout or TCP keepalive. If there is a timeout that is longer than this wait, shorten it for the test.",
+	},
+}
+
+// The remedies that libraries and leaders share.
+const (
+	ownID        = "Give each lease an ID of its own, and let the release compare that."
+	compareID    = "A release must compare, in the request that frees the lock, an ID that no other lease has."
+	takeAtOnce   = "Take the lock, or replace a stale one, in one atomic request that fails if another client was quicker."
+	fromRequest  = "Count a lease from when its request was sent, and check it before using it."
+	errorIsNot   = "Only a reply that names this lease is a grant."
+	mustExpire   = "Let the lock expire, or give an operator a way to free it."
+	finishInTime = "Finish well within the lease, counted from before it was asked for, or use fencing tokens."
+	fencingToken = "If that is unsafe, check fencing tokens at the protected resource."
+)
+
+// undeclared relies on the checker, which has checked the run again with the declaration.
+func undeclared(x *scene) string {
+	var inAdapter, inGo []string
+	if x.Declare.Lease != "" {
+		inAdapter, inGo = append(inAdapter, fmt.Sprintf("lease to %q", x.Declare.Lease)), append(inGo, "Lease")
+	}
+	if x.Declare.SharedByThreads {
+		inAdapter, inGo = append(inAdapter, "shared_by_threads to true"), append(inGo, "SharedByThreads")
+	}
+	return sayIf(inGo != nil && !x.run.Params.HasReplicas() && (x.Declare.Lease != history.Renewed || x.renews()),
+		"This is no violation if the adapter sets %s (in locktest, the subject's %s).",
+		strings.Join(inAdapter, " and "), strings.Join(inGo, " and "))
+}
+
+// renews reports whether a holder was seen to renew its lease.
+func (x *scene) renews() bool {
+	if x.run.Params.HasReplicas() { // the requests of a job may have any other purpose
+		return x.profile.RenewEvery > 0 && !x.profile.Work.Job && x.run.Params.Contract.Lease != history.Fixed
+	}
+	return x.profile.Renewed
+}
+
+func serverClockJumped(x *scene) string {
+	return sayIf(x.Lacks != "" && x.hasFault(fault.StoreClock), "The server's clock jumped, and no lease that it times can survive that.")
+}
+
+func serverLostWrite(x *scene) string {
+	return sayIf(x.Lacks != "" && x.hasFault(fault.LostWrite), "The server lost a write that it had confirmed.")
+}
+
+// onlyClocksWrong disregards a delay that is too short to cost a lease, with which a probe may order requests.
+func onlyClocksWrong(x *scene) string {
+	skews := func(f span) bool { return f.Fault.Impact() == fault.Skews }
+	other := func(f span) bool { return !skews(f) && (f.Fault.Impact() != fault.Delays || f.to-f.from > x.ttl/4) }
+	killed := slices.ContainsFunc(x.events, isKill)
+	wrong, ok := last(x.faults, skews)
+	return sayIf(ok && !killed && !slices.ContainsFunc(x.faults, other), "Nothing was wrong but the clock of c%d.", wrong.Client)
+}
+
+func isKill(e history.Event) bool {
+	return e.Op == history.OpCrash || e.Op == history.OpExit && e.Phase == history.Info
+}
+
+func halfOpen(x *scene) string {
+	f, ok := last(x.faults, func(f span) bool { return f.is(fault.HalfOpen) })
+	silent := ok && x.run.Params.HasReplicas() && !x.profile.Permanent &&
+		!x.did(f.Client, history.OpRequest, f.from+x.ttl, x.At) && !x.did(f.Client, history.OpExit, f.from, x.At)
+	return sayIf(silent, "c%d has not noticed that its connection is gone.", f.Client)
+}

@@ -1,0 +1,124 @@
+package advice
+
+import (
+	"slices"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/limits"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+var (
+	ranTwice = kinds{verdict.RanTwice}
+	taskLost = kinds{verdict.TaskLost}
+)
+
+// ofTasks has the advice on an application with tasks.
+var ofTasks = []piece{
+	{kinds{verdict.RanTwice, verdict.TaskLost}, deliveryAllows, "Your tasks must be able to cope with it."},
+	{ranTwice, periodicRepeats, "Keep the claim of a periodic job after its work, until the next run is due."},
+	{ranTwice, claimsRace, "Claim a task in one atomic request, and run it only if that succeeds."},
+	{ranTwice, claimEndsEarly, "Renew the claim during the work, or make it last longer than any task."},
+	{ranTwice, requeuesRace, "Check that a claim has expired and requeue its task in one atomic request."},
+	{taskLost, claimCutShort, keepTask},
+	{taskLost, workerDied, keepTask},
+	{kinds{verdict.TakesNoTasks}, stoppedAtError, "After an error, go on as before it, or exit so that a supervisor starts a new process."},
+}
+
+const keepTask = "Keep a task in the store until it is done, and return it to the queue when its own claim expires. " +
+	"If that only takes longer, give its time with --ttl. If tasks may be lost, use --delivery at-most-once."
+
+// attempts returns the runs of the symptom's task that had begun. The end of a process ends its run.
+func (x *scene) attempts() (runs []span) {
+	for i, e := range x.events {
+		if e.Op == history.OpTask && e.Phase == history.Invoke && e.Task == x.Task {
+			runs = append(runs, spanFrom(x.events[i:], func(o history.Event) bool {
+				return o.Op == history.OpExit || o.Op == history.OpTask && o.Task == e.Task && o.Phase != history.Invoke
+			}))
+		}
+	}
+	return runs
+}
+
+// submission returns the event in which the load submitted the symptom's task.
+func (x *scene) submission() (history.Event, bool) {
+	return last(x.events, func(e history.Event) bool { return e.Op == history.OpSubmit && e.Task == x.Task })
+}
+
+func deliveryAllows(x *scene) string {
+	broken := slices.ContainsFunc(x.faults, func(f span) bool { return f.Fault.Impact() == fault.BreaksContract || f.Fault.Impact() == fault.Skews })
+	return sayIf(x.Lacks != "" && !broken, "Delivery is %s, which allows this.", x.run.Params.Contract.Delivery)
+}
+
+// plainRepeat returns the two runs of a task that two replicas began, although no fault had done more than delay a message.
+func (x *scene) plainRepeat() (first, second span, ok bool) {
+	runs := x.attempts()
+	grave := slices.ContainsFunc(x.faults, func(f span) bool { return f.Fault.Impact() != fault.Delays })
+	if len(runs) != 2 || grave || runs[0].Client == runs[1].Client || x.did(runs[0].Client, history.OpExit, runs[0].from, x.At) {
+		return first, second, false
+	}
+	return runs[0], runs[1], true
+}
+
+func periodicRepeats(x *scene) string {
+	first, second, ok := x.plainRepeat()
+	over := first.to < second.from || !x.profile.Work.Tasks.Ends && second.from-first.from > limits.WorkSlack
+	_, submitted := x.submission()
+	return sayIf(ok && over && !submitted && !x.profile.Work.Tasks.Loaded && len(x.faults) == 0,
+		"c%d ran a job that no load had submitted, after c%d had.", second.Client, first.Client)
+}
+
+func claimsRace(x *scene) string {
+	first, second, ok := x.plainRepeat()
+	heldUp := slices.ContainsFunc(x.faults, func(f span) bool {
+		return f.hits(second.Client) && f.is(fault.DelayRequest) && f.has(first.from) && second.from-f.from < x.ttl/2
+	})
+	return sayIf(ok && (heldUp || second.from-first.from <= limits.WorkSlack), "c%d and c%d asked for the task at the same time.", first.Client, second.Client)
+}
+
+func claimEndsEarly(x *scene) string {
+	first, second, ok := x.plainRepeat()
+	return sayIf(ok && len(x.faults) == 0 && x.profile.Work.Tasks.Ends && first.to > second.from && second.from-first.from > x.ttl/2,
+		"c%d got the task while c%d was still running it.", second.Client, first.Client)
+}
+
+func requeuesRace(x *scene) string {
+	runs := x.attempts()
+	if len(runs) != 3 || runs[0].result != history.Info || runs[1].result == history.Info {
+		return ""
+	}
+	// A delay that begins during a run may cost that run its claim, which is no race.
+	f, ok := last(x.faults, func(f span) bool { return f.Fault.Impact() == fault.Delays })
+	return sayIf(ok && runs[0].to < f.from && f.from < runs[1].from && f.to-f.from < x.ttl,
+		"The task of the dead c%d came back twice, while a message of c%d was delayed.", runs[0].Client, f.Client)
+}
+
+// claimCutShort takes a fault at a single request for one at the claim if the task was waiting for a worker then.
+func claimCutShort(x *scene) string {
+	submit, submitted := x.submission()
+	f, ok := last(x.faults, func(f span) bool {
+		waited := submitted && f.Fault.Nth > 0 && (f.from-submit.Time()).Abs() < x.ttl/4
+		claimed := slices.ContainsFunc(x.events, func(e history.Event) bool { return e.Claims && e.Task == x.Task && f.hits(e.Client) })
+		return f.is(fault.ResetReply, fault.LoseReply, fault.Crash) && (claimed || waited)
+	})
+	return sayIf(ok && len(x.attempts()) == 0, "The task was never begun after c%d had missed a reply.", f.Client)
+}
+
+func workerDied(x *scene) string {
+	runs := x.attempts()
+	if len(runs) == 0 {
+		return ""
+	}
+	run := runs[len(runs)-1]
+	return sayIf(x.did(run.Client, history.OpExit, run.from, run.to), "c%d ended during the task, and nobody took it over.", run.Client)
+}
+
+func stoppedAtError(x *scene) string {
+	f, ok := last(x.faults, func(f span) bool {
+		return f.cutsOff(x.Client) || f.hits(x.Client) && fails(f) || f.Fault.Impact() == fault.Outage
+	})
+	stopped := x.did(x.Client, history.OpTask, 0, f.from) && !x.did(x.Client, history.OpTask, f.to+x.ttl, x.At)
+	return sayIf(ok && stopped && !x.did(x.Client, history.OpExit, f.from, x.At),
+		"c%d took tasks until a fault hit its requests, and its process still runs.", x.Client)
+}
