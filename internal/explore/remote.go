@@ -206,8 +206,7 @@ func (r report) encode() (_ []byte, err error) {
 		result.Requests = slices.Clone(result.Requests)
 		for i := range result.Requests {
 			q := &result.Requests[i]
-			q.Text = secrets.String(q.Text)
-			q.Reply = secrets.String(q.Reply)
+			q.Redact(secrets.String)
 			// These fields quote the request without masking, and the receiver does not need them.
 			q.Takes = wire.Hold{}
 			q.Releases = wire.Hold{}

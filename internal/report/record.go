@@ -153,7 +153,7 @@ func writeRequests(w io.Writer, r *executor.Result) error {
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	for _, q := range r.Requests {
-		q.Text, q.Reply = secrets.String(q.Text), secrets.String(q.Reply)
+		q.Redact(secrets.String)
 		if err := enc.Encode(q); err != nil {
 			return err
 		}

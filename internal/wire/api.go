@@ -93,6 +93,7 @@ func (p plainHTTP) request(r *http.Request, body []byte) Request {
 		ttl, _, _ = strings.Cut(ttl, " ")
 		q.Lease, _ = time.ParseDuration(ttl) // the server will say what is wrong with it
 	}
+	q.Gloss = transactionGloss(r.Method, r.URL.Path, body)
 	if r.Method == http.MethodDelete {
 		q.Deletes = &Deletion{Keys: []string{tidy(r.URL.Path, maxLine)}}
 	}
@@ -226,6 +227,7 @@ func (d dynamoDB) request(_ *http.Request, body []byte) Request {
 	}
 	q := Request{Op: d.op, Text: words(d.op, r.Key.String(), expand(r.KeyConditionExpression), consistency,
 		labeled("if ", expand(r.ConditionExpression)), expand(r.UpdateExpression), labeled("item ", r.Item.String()))}
+	q.Gloss = d.batch(body)
 	if key := strings.Fields(r.Key.String()); d.op == "DeleteItem" && len(key) > 0 {
 		q.Deletes = &Deletion{From: key[0], Keys: key[1:]} // a key has one or two attributes, and both must match
 	}

@@ -319,6 +319,10 @@ func (c *Conn) commit(id ID) {
 
 // tell logs a request that has no reply.
 func (c *Conn) tell(r Request) ID {
+	if r.Gloss == "" && len(r.Text) > maxLine {
+		r.Gloss = r.Text
+	}
+	r.Gloss = lineOf(r.Gloss, maxGloss)
 	r.Client, r.Server, r.Op, r.Text = c.client, c.server, line(r.Op), line(r.Text)
 	for _, h := range []*Hold{&r.Takes, &r.Releases} {
 		if h.Owner == thisConnection {

@@ -37,7 +37,7 @@ const (
 // response, which the body continues.
 //
 // In gRPC each DATA frame of the client is a request, and the reply is the server's next one on that
-// stream. Its messages are not shown, since their schema is unknown.
+// stream. Its messages are shown only in a gloss, and only if they are etcd's.
 type http2 struct {
 	started, answered bool // the client and the server have sent their prefaces
 	up, down          *hpack.Decoder
@@ -176,6 +176,7 @@ func (d *http2) fromClient(c *Conn, b []byte) message {
 		text := s.method + " (" + size(len(f.payload)) + ")"
 		r := Request{Op: s.method, Text: text, Background: isSetup, Lease: etcdLease(s.method, f.payload), refusal: grpcRefusal}
 		r.Takes, r.Releases = etcdHolds(s.method, f.payload)
+		r.Gloss = etcdGloss(s.method, f.payload)
 		m.id = c.ask(r, s)
 	case s.request != nil && f.kind <= http2Headers:
 		m.id = s.continueRequest(c, f)
@@ -233,8 +234,10 @@ func (d *http2) fromServer(c *Conn, b []byte) message {
 		m.id = c.answer(i, s.response.describe())
 	case f.kind == http2Data:
 		m.id = c.answer(i, grpcReply(s.method, f.payload))
+		c.glossReply(m.id, etcdReplyGloss(s.method, f.payload))
 	case f.endsStream():
 		m.id = c.answer(i, "no message")
+		c.glossReply(m.id, labeled("error ", tidy(h.Get("grpc-message"), maxPart)))
 	}
 	if f.endsStream() {
 		d.close(c, s)

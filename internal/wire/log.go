@@ -17,7 +17,7 @@ import (
 
 // Request is one request of a client, with its reply. Times are true times; 0 means that it did not
 // happen. Logins are left out, but Text and Reply may have whole secrets of the process, since probes match and
-// compare them. They must be passed to redact.String before they are shown.
+// compare them. A request must be redacted before it is shown; see [Request.Redact].
 type Request struct {
 	Client int `json:"client"`
 	// Server is the index of the server, if there are several.
@@ -31,6 +31,10 @@ type Request struct {
 	// Text is the request on one line, and Reply its reply.
 	Text  string `json:"text"`
 	Reply string `json:"reply,omitempty"`
+	// Gloss and ReplyGloss, if set, take the place of Text and Reply in a story. They say what those leave out or cut
+	// off, such as the operations of a transaction. Nothing is matched against them, so they may change freely.
+	Gloss      string `json:"gloss,omitempty"`
+	ReplyGloss string `json:"reply_gloss,omitempty"`
 	// Lease is how long the request asks the server to keep what it writes, such as a key or a session, or 0.
 	Lease time.Duration `json:"lease_ns,omitempty"`
 	// Takes is the lock of the store's own that the request asks for, and Releases the one that it gives up.
@@ -68,6 +72,8 @@ type Request struct {
 	ambiguous bool
 	// result takes the place of Reply if the outcome shows elsewhere, as in the reply to a commit.
 	result string
+	// script is set if the request runs a script of the reference lock.
+	script storeScript
 	commitState
 }
 

@@ -47,6 +47,20 @@ func (r Request) TookEffect() time.Duration {
 	return max(r.Delivered, r.committed)
 }
 
+// NewErrors returns a function that reports whether a request has got an error that none had got before a time, such as
+// that of a fault. Other errors are routine: many clients expect one for a key that is missing, or a command that is too new.
+func NewErrors(requests []Request, since time.Duration) func(*Request) bool {
+	routine := map[string]bool{}
+	for i := range requests {
+		if q := &requests[i]; max(q.Sent, q.Delivered) < since && errorReply.MatchString(q.Reply) {
+			routine[q.Reply] = true
+		}
+	}
+	return func(q *Request) bool {
+		return errorReply.MatchString(q.Reply) && !routine[q.Reply] && max(q.Sent, q.Delivered) >= since
+	}
+}
+
 // A Hold is a lock that the store itself keeps for an owner: an advisory lock, an ephemeral node, or a key with a
 // session or a lease. In a release, an empty field stands for any value.
 type Hold struct {

@@ -190,6 +190,9 @@ func command(args []string) Request {
 	isSetup := strings.HasPrefix(op, "SCRIPT LOAD") || op == "SCRIPT EXISTS"
 	r := Request{Op: op, Text: strings.Join(text, " "), Background: isSetup, Lease: expiry(op, args)}
 	describeEffect(&r, script, text[1:])
+	if !isSetup {
+		r.Gloss, r.script = script.store.request(args), script.store
+	}
 	return r
 }
 
@@ -274,7 +277,11 @@ func (d *resp) fromServer(c *Conn, b []byte) message {
 	case name == "RESET":
 		d.subscribed = false
 	}
-	return message{size: size, id: c.answer(0, text)}
+	id := c.answer(0, text)
+	if id > 0 {
+		c.glossReply(id, c.log.Get(id).script.reply(v))
+	}
+	return message{size: size, id: id}
 }
 
 // followMulti notes what v, the reply to the oldest command, means for a transaction.

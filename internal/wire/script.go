@@ -24,6 +24,8 @@ type luaScript struct {
 	unconditional bool
 	// deletes is the number of the key that it deletes, from 1, if that is its only write.
 	deletes int
+	// store is set if the script is one of the reference lock's.
+	store storeScript
 }
 
 // scriptCache has the scripts of Redis, by their hashes.
@@ -39,7 +41,7 @@ func (s *scriptCache) learn(script string) (hash string, known luaScript) {
 	hash = hex.EncodeToString(sum[:])
 	known = s.recall(hash)
 	if known.summary == "" {
-		known = luaScript{summarize(script), !scriptCondition.MatchString(script), deletedKey(script)}
+		known = luaScript{summarize(script), !scriptCondition.MatchString(script), deletedKey(script), storeScriptOf(script)}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.keep(hash, known)

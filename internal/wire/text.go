@@ -42,7 +42,7 @@ func tidy(s string, limit int) string {
 		if !strings.ContainsAny(id, "0123456789") {
 			return id
 		}
-		return id[:idEnds] + ".." + id[len(id)-idEnds:]
+		return abbreviations.abbreviate(id)
 	}), limit)
 }
 
@@ -63,13 +63,15 @@ func cut(s string, limit int) string {
 }
 
 // line returns s as one printable line of bounded length.
-func line(s string) string {
+func line(s string) string { return lineOf(s, maxLine) }
+
+func lineOf(s string, limit int) string {
 	return cut(strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r
 		}
 		return '?'
-	}, strings.Join(strings.Fields(cut(s, maxScanned)), " ")), maxLine)
+	}, strings.Join(strings.Fields(cut(s, maxScanned)), " ")), limit)
 }
 
 // isText reports whether s is UTF-8 without control characters other than white space.
@@ -82,7 +84,7 @@ func isText(s string) bool {
 func value(s string, limit int) string {
 	switch {
 	case !isText(s) && len(s) > 2*idEnds:
-		return "0x" + hex.EncodeToString([]byte(s[:idEnds/2])) + ".." + hex.EncodeToString([]byte(s[len(s)-idEnds/2:]))
+		return "0x" + abbreviations.abbreviate(hex.EncodeToString([]byte(s[:min(len(s), maxScanned)]+s[len(s)-idEnds:])))
 	case !isText(s):
 		return "0x" + hex.EncodeToString([]byte(s))
 	case s == "" || strings.ContainsFunc(s, unicode.IsSpace) && s[0] != '{':

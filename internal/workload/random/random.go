@@ -262,8 +262,7 @@ func requestsLeadingTo(r *executor.Result, redact func(string) string) []wire.Re
 	last := slices.Concat(lastToArrive(before), lastToArrive(during))
 	slices.SortStableFunc(last, byArrival)
 	for i := range last {
-		last[i].Text = redact(last[i].Text)
-		last[i].Reply = redact(last[i].Reply)
+		last[i].Redact(redact)
 	}
 	return last
 }
