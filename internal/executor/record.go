@@ -186,6 +186,14 @@ func (r *Result) AddEvents(events history.Events) {
 	call.Sort(r.History)
 }
 
+// FirstFault returns when the first fault fired, or history.Forever.
+func (r *Result) FirstFault() time.Duration {
+	if i := slices.IndexFunc(r.History, func(e history.Event) bool { return e.Op == history.OpFault }); i >= 0 {
+		return r.History[i].Time()
+	}
+	return history.Forever
+}
+
 // requestEvents returns an OpRequest event for each request, except for those that only maintain a
 // connection. If the text of a request contains the name of one of the locks, the event names that
 // lock.

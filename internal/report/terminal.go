@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/search"
@@ -207,7 +208,30 @@ func shorten(text string, n int) string {
 		return text
 	}
 	keep := max(n-len(ellipsis), 2)
-	return string(runes[:keep-keep/2]) + ellipsis + string(runes[len(runes)-keep/2:])
+	head, tail := keep-keep/2, len(runes)-keep/2
+	// A part of a number or an id would pass for the whole, so leave out all of it.
+	if from, to := valueAt(runes, head); from < head && head < to {
+		head = from
+	}
+	if from, to := valueAt(runes, tail); from < tail && tail < to {
+		tail = to
+	}
+	return string(runes[:head]) + ellipsis + string(runes[tail:])
+}
+
+// valueAt returns the bounds of the word around a position. They are empty unless the word has a digit.
+func valueAt(text []rune, at int) (from, to int) {
+	inWord := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("#.+-", r) }
+	for from = at; from > 0 && inWord(text[from-1]); {
+		from--
+	}
+	for to = at; to < len(text) && inWord(text[to]); {
+		to++
+	}
+	if !slices.ContainsFunc(text[from:to], unicode.IsDigit) {
+		return at, at
+	}
+	return from, to
 }
 
 func (t *terminal) table(table table) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -137,6 +138,17 @@ func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
 		}
 		if got := strings.Contains(b.String(), "unanswered"); got != want {
 			t.Errorf("%s: %s", backend, &b)
+		}
+	}
+}
+
+func TestShortenLeavesNoPartOfAValue(t *testing.T) {
+	const text = "UPDATE locks SET until = T+1.25s, beat = 7, owner = c0#12 WHERE name = lock"
+	for n := 10; n < len(text); n++ {
+		for word := range strings.FieldsSeq(strings.ReplaceAll(shorten(text, n), ",", " ")) {
+			if strings.ContainsAny(word, "#+0123456789") && !slices.Contains([]string{"T+1.25s", "7", "c0#12"}, word) {
+				t.Errorf("in %d columns: %s", n, shorten(text, n))
+			}
 		}
 	}
 }

@@ -2,6 +2,8 @@ package story
 
 import (
 	"cmp"
+	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -22,6 +24,8 @@ type abbreviator struct {
 	locks   []string
 	ids     map[string]string
 	epoch   time.Time
+	// times has the time that each relative timestamp stands for.
+	times map[string]time.Duration
 	// ofTasks has the parts of the tasks' IDs that look like timestamps or random ids.
 	ofTasks map[string]bool
 	// values has the values of each field of a JSON record, up to two.
@@ -34,9 +38,13 @@ const namespacePattern = `lockproof[-_][[:xdigit:]]{16}`
 var (
 	namespace = regexp.MustCompile(namespacePattern)
 	probeLock = regexp.MustCompile(`(?:` + namespacePattern + `[-_:/.]?)?(lock-\d{6,})`)
-	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
-	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
-	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+|,\d{3}\b)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
+	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id or of a revision
+	// of the reference lock.
+	randomID  = regexp.MustCompile(`\b[A-Z2-7]{13}-\d+-[A-Z2-7][\w.]{8,24}\w|\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
+	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+|,\d{3}\b)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b|\b0x41d[6-d][[:xdigit:]]{12}\b`)
+	// stump matches the beginning of a number or an id whose end a request log has cut off, unless it is a shortID.
+	stump     = regexp.MustCompile(`\b[\w.:+-]*\d[\w.:+-]*\.\.\.`)
+	shortID   = regexp.MustCompile(`\b[[:xdigit:]]{8}\.\.\.$`)
 	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
 	jsonKey   = regexp.MustCompile(`,?"\w+":`)
 )
@@ -44,7 +52,7 @@ var (
 // newAbbreviator returns an abbreviator for the locks, the IDs of the tasks and the requests of a story.
 func newAbbreviator(locks, tasks []string, requests []wire.Request) *abbreviator {
 	a := &abbreviator{secrets: redact.FromProcess(), locks: locks, ids: map[string]string{}, values: map[string][]string{}}
-	a.ofTasks = map[string]bool{}
+	a.ofTasks, a.times = map[string]bool{}, map[string]time.Duration{}
 	for _, task := range tasks {
 		forms := task + " " + wire.Shorten(task) // the second is how a request log has the ID
 		for _, part := range slices.Concat(timestamp.FindAllString(forms, -1), randomID.FindAllString(forms, -1)) {
@@ -53,7 +61,7 @@ func newAbbreviator(locks, tasks []string, requests []wire.Request) *abbreviator
 	}
 	issued := map[string]int{} // by author
 	for _, q := range requests {
-		text := a.names(q.Text + " " + q.Reply)
+		text := a.names(withoutStumps(q.Text + " " + q.Reply))
 		for _, id := range randomID.FindAllString(text, -1) {
 			if a.ids[id] == "" && !a.ofTasks[id] {
 				author := authorOf(requests, id)
@@ -117,7 +125,7 @@ const longRecord = 50
 // request abbreviates a request or reply. Of a long JSON record it keeps the fields that change during the
 // story, name a client, or are flags that are set.
 func (a *abbreviator) request(text string) string {
-	text = inlineParameters(a.text(text))
+	text = inlineParameters(a.text(withoutStumps(a.secrets.String(text))))
 	if len(text) > longRecord {
 		changing := jsonField.ReplaceAllStringFunc(text, func(field string) string {
 			if m := jsonField.FindStringSubmatch(field); len(a.values[m[1]]) == 1 && m[2] != "true" && !strings.Contains(field, "#") {
@@ -131,6 +139,19 @@ func (a *abbreviator) request(text string) string {
 	}
 	// Spaces between fields let a record wrap.
 	return jsonKey.ReplaceAllStringFunc(text, func(key string) string { return strings.NewReplacer(",", " ", `"`, "").Replace(key) })
+}
+
+// withoutStumps removes what is left of the values that were cut. Different values often begin alike.
+func withoutStumps(text string) string {
+	if !strings.Contains(text, "...") {
+		return text
+	}
+	return stump.ReplaceAllStringFunc(text, func(found string) string {
+		if shortID.MatchString(found) {
+			return found
+		}
+		return "..."
+	})
 }
 
 var (
@@ -162,21 +183,37 @@ func (a *abbreviator) relative(text string) string {
 	}
 	// A number that is further off is more likely an id than a skewed clock.
 	const maxOffset = 30 * 24 * time.Hour
-	d, sign := t.Sub(a.epoch).Round(time.Millisecond), "+"
-	if d < 0 {
-		d, sign = -d, "-"
-	}
-	switch {
-	case !ok || d < 0 || d > maxOffset:
+	d := t.Sub(a.epoch)
+	if !ok || d.Abs() > maxOffset {
 		return text
-	case d == 0:
-		return "T"
 	}
-	return "T" + sign + strings.TrimSuffix(strings.TrimRight(Time(d), "0s"), ".") + "s"
+	// Milliseconds are enough, unless another time rounds to the same.
+	for _, unit := range []time.Duration{time.Millisecond, time.Microsecond, time.Nanosecond} {
+		label := offsetLabel(d.Round(unit))
+		if other, taken := a.times[label]; !taken || other == d {
+			a.times[label] = d
+			return label
+		}
+	}
+	return text
 }
 
-// parseTimestamp parses a date and time, or a Unix time in seconds or any of their thousandths.
+// offsetLabel returns "T" with an offset, as in "T+1.25s".
+func offsetLabel(d time.Duration) string {
+	if d == 0 {
+		return "T"
+	}
+	return "T" + strings.TrimSuffix(strings.TrimRight(fmt.Sprintf("%+.9f", d.Seconds()), "0"), ".") + "s"
+}
+
+// parseTimestamp parses a date and time, or a Unix time in seconds or any of their thousandths. In
+// hexadecimal, it is the float64 in which a binary protocol sends the seconds.
 func parseTimestamp(text string) (time.Time, bool) {
+	if digits, isBinary := strings.CutPrefix(text, "0x"); isBinary {
+		bits, err := strconv.ParseUint(digits, 16, 64)
+		seconds, fraction := math.Modf(math.Float64frombits(bits))
+		return time.Unix(int64(seconds), int64(fraction*1e9)), err == nil
+	}
 	if strings.Contains(text, ":") {
 		for _, zone := range []string{"Z07:00", "Z0700", "Z07", ""} {
 			if t, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil {

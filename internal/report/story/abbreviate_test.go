@@ -37,3 +37,18 @@ func TestAbbreviations(t *testing.T) {
 		}
 	}
 }
+
+func TestDifferentValuesLookDifferent(t *testing.T) {
+	for _, c := range []struct{ a, b, wantA, wantB string }{
+		{"at 0x41dace0f40000000", "at 0x41dace0f40600000", "at T", "at T+1.5s"},
+		{"at 1767322985.0001", "at 1767322985.0003", "at T", "at T+0.0002s"},
+		{"at 2026-01-02T03:04:06.750Z", "at 2026-01-02 03:04:06.75", "at T", "at T"},
+		{"SET a 7 0x41da...", "SET a 8 0x41da...", "SET a 7 ...", "SET a 8 ..."},
+		{"if revision ABCDEFGHIJKLM-3-AB2D..WXYZ", "if revision ABCDEFGHIJKLM-3-QR2D..WXYZ", "if revision c0#1", "if revision c0#2"},
+	} {
+		short := newAbbreviator(nil, nil, []wire.Request{{Text: c.a}, {Text: c.b}})
+		if a, b := short.request(c.a), short.request(c.b); a != c.wantA || b != c.wantB {
+			t.Errorf("%s and %s are shown as %s and %s", c.a, c.b, a, b)
+		}
+	}
+}

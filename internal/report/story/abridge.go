@@ -101,6 +101,7 @@ const (
 	novel    // its client has not done the like before
 	turning  // it changes who holds or wants the lock, or it is novel and follows a fault or a cited event
 	deciding // a fault, or a request or output next to one or to a cited event
+	decisive // a request without which the story would not explain the symptom
 	essential
 )
 
@@ -146,7 +147,33 @@ func rank(lines []*Line) []int {
 	for _, j := range append(requests, output[:min(len(output), maxOutput)]...) {
 		ranks[j] = max(ranks[j], deciding)
 	}
+	for _, j := range decisiveRequests(lines) {
+		ranks[j] = max(ranks[j], decisive)
+	}
 	return ranks
+}
+
+// decisiveRequests returns the first request that failed after each fault and cited event, such as an acknowledgment, the
+// first with which each client got each new error, and the last that freed something before the symptom.
+func decisiveRequests(lines []*Line) []int {
+	found := nearest(lines, +1, func(j int) bool { return lines[j].failed })
+	told := map[string]bool{}
+	freed, freedInTime := -1, -1
+	for i, l := range lines {
+		if key := l.Who() + varying.ReplaceAllString(l.Reply, "#"); l.newError && l.Reply != "" && !told[key] {
+			found, told[key] = append(found, i), true
+		}
+		if l.frees {
+			freed = i
+		}
+		if l.essential() {
+			freedInTime = freed
+		}
+	}
+	if freedInTime >= 0 {
+		found = append(found, freedInTime)
+	}
+	return found
 }
 
 // nearest goes in a direction from each fault and each essential line, to the first line of its client that matches.
@@ -171,7 +198,7 @@ func abridge(lines []*Line, limit, leadIn int) (kept []*Line) {
 	ranks, first := rank(lines), slices.IndexFunc(lines, (*Line).essential)
 	var order []int
 	for i := range lines {
-		if i >= first-leadIn || ranks[i] == deciding {
+		if i >= first-leadIn || ranks[i] >= deciding {
 			order = append(order, i)
 		}
 		if ranks[i] == essential {

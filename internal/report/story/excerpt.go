@@ -33,6 +33,8 @@ type excerpt struct {
 	waits    []*Span
 	requests []wire.Request
 	short    *abbreviator
+	// failsAnew reports whether a request has got an error that did not occur before the first fault.
+	failsAnew func(*wire.Request) bool
 	// slow is the time from which a message counts as delayed.
 	slow time.Duration
 }
@@ -51,7 +53,11 @@ func newExcerpt(f finding.Finding) *excerpt {
 	if !r.Params.Kind.IsProbe() { // A probe is short, and all of it may matter.
 		x.narrow(f)
 	}
-	x.requests = slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !x.hasRequest(&q) })
+	for _, q := range r.Requests {
+		x.requests = append(x.requests, q.Glossed())
+	}
+	x.failsAnew = wire.NewErrors(x.requests, r.FirstFault())
+	x.requests = slices.DeleteFunc(x.requests, func(q wire.Request) bool { return !x.hasRequest(&q) })
 	if r.Params.Kind == history.KindTasks && f.Symptom.Kind != "" {
 		x.followTask(f)
 	}
@@ -95,7 +101,7 @@ func (x *excerpt) followWait(s verdict.Symptom) {
 }
 
 // followTask limits the excerpt to the task of a finding, or else to the replica that has stopped. It keeps the
-// requests that name the task, that a fault has hit, or that are next to an event of the task.
+// requests that name the task, that a fault has hit, that have failed, or that are next to an event of the task.
 func (x *excerpt) followTask(f finding.Finding) {
 	const near = 2 * limits.WorkSlack
 	first, _ := f.Interval()
@@ -114,7 +120,7 @@ func (x *excerpt) followTask(f finding.Finding) {
 			return true
 		case id == "":
 			return q.Client != f.Symptom.Client
-		case q.Fault != "", len(id) > 2 && name.MatchString(q.Text+" "+q.Reply): // a shorter ID may be any number
+		case q.Fault != "", x.failed(&q) && x.hasClient(q.Client), len(id) > 2 && name.MatchString(q.Text+" "+q.Reply): // a shorter ID may be any number
 			return false
 		}
 		return !slices.ContainsFunc(x.cited, func(i int) bool {
@@ -142,7 +148,7 @@ func (x *excerpt) hasRequest(q *wire.Request) bool {
 	switch {
 	case q.Sent > x.to, max(q.Sent, q.Delivered, q.Answered) < x.from:
 		return false
-	case q.Fault != "" && x.hasClient(q.Client):
+	case (q.Fault != "" || x.failsAnew(q)) && x.hasClient(q.Client):
 		return true
 	case q.Background, otherLock, framing:
 		return false
@@ -151,6 +157,12 @@ func (x *excerpt) hasRequest(q *wire.Request) bool {
 	}
 	harmless := slices.Contains([]string{"Get", "Scan", "Wait"}, q.Op) || slices.Contains([]string{"conflict", "refused", "unavailable"}, q.Reply)
 	return !harmless && q.Delivered > 0 && q.Delivered <= x.to
+}
+
+// failed reports whether a request got an unusual error, or the network lost it or its reply, or held it up.
+func (x *excerpt) failed(q *wire.Request) bool {
+	lost := q.Delivered == 0 || q.Reply != "" && q.Answered == 0
+	return x.failsAnew(q) || !q.Pushed && (lost || q.Delivered-q.Sent >= x.slow)
 }
 
 // during returns the spans of a kind that a client is in at a time.
@@ -332,6 +344,7 @@ func (x *excerpt) requestLines() (lines []*Line) {
 	hasCalls := slices.ContainsFunc(x.spans, func(s *Span) bool { return s.Kind == Call })
 	connections := x.connections()
 	for _, q := range x.requests {
+		failed := x.failed(&q)
 		if q.Answered > x.to {
 			q.Answered = 0
 		}
@@ -339,6 +352,8 @@ func (x *excerpt) requestLines() (lines []*Line) {
 			q.Delivered, q.Reply = 0, ""
 		}
 		l := Line{Kind: Request, Client: q.Client, Text: x.short.request(q.Text), Reply: x.short.request(q.Reply), effect: q.Fault, order: len(x.History)}
+		l.failed, l.newError = failed, x.failsAnew(&q)
+		l.frees = (q.Deletes != nil || q.Releases != wire.Hold{}) && q.Outcome() == wire.Applied
 		if q.Fault != "" {
 			if i := slices.IndexFunc(x.History, func(e history.Event) bool { return aimedAt(&e, &q) }); i >= 0 {
 				l.Faulted, l.order = true, i // before what the clients do about the fault
@@ -355,7 +370,7 @@ func (x *excerpt) requestLines() (lines []*Line) {
 		if own := connections[q.Client]; len(own) > 1 {
 			l.Notes = append(l.Notes, fmt.Sprint("connection ", slices.Index(own, q.Connection)+1))
 		}
-		if q.Answered > 0 || q.Fault != "" || x.to-q.Sent > x.slow { // or else it is merely on its way
+		if q.Answered > 0 || q.Fault != "" || l.newError || x.to-q.Sent > x.slow { // or else it is merely on its way
 			lines = append(lines, x.follow(l, &q)...)
 		}
 	}
@@ -390,7 +405,7 @@ func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
 	case l.Undelivered:
 		l.Notes = append(l.Notes, "not delivered")
 	case out >= slow:
-		l.At, l.Reply, l.Undelivered, l.Unanswered = q.Sent, "", true, true
+		l.At, l.Reply, l.Undelivered, l.Unanswered, l.frees = q.Sent, "", true, true, false
 		l.Notes, later.Notes = append(l.Notes, "held up"), []string{"arrives, sent at " + Time(q.Sent)}
 		return []*Line{&l, &later}
 	case back >= slow:

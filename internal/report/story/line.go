@@ -37,6 +37,9 @@ type Line struct {
 	call *Span
 	// changes reports that the line changes who holds or wants the lock, and late that it is a delayed message.
 	changes, late bool
+	// failed reports that the request was lost or held up, or has a newError, which is one that came only after a fault.
+	// frees reports that it deleted or released something.
+	failed, newError, frees bool
 	// waits reports that the line belongs to an acquire that had to wait for too long.
 	waits bool
 	// effect is that of the fault, if Faulted. redundant reports that another line shows the same fault.

@@ -247,3 +247,55 @@ func TestCallWhoseRequestsWereDroppedIsNotSaidToHaveNone(t *testing.T) {
 	r.call(1, history.OpAcquire, "SETNX").cite()
 	r.want(t, 10, `c0 acquired`, `!without a request`)
 }
+
+// chatter adds requests that all differ, and so compete for the lines of a story.
+func (r *recorder) chatter(client int, word string) {
+	for i := range 20 {
+		r.request(client, "GET "+strings.Repeat(word, i+1), "1")
+	}
+}
+
+func TestStoryHasTheFailedAcknowledgment(t *testing.T) {
+	r := newProbe()
+	r.Params.Kind = history.KindTasks
+	task := func(client int, phase history.Phase) {
+		r.event(client, history.OpTask, phase).Task = "job7"
+		r.cite()
+	}
+	task(0, history.Invoke)
+	r.inject(0, fault.Partition)
+	r.request(0, "SET heartbeat", "").Delivered = 0
+	task(0, history.OK)
+	r.now += time.Second
+	ack := r.request(0, "XACK jobs 17-0", "")
+	ack.Delivered, ack.Answered = 0, 0
+	r.now += time.Second
+	r.chatter(1, "job7 ")
+	task(1, history.Invoke)
+	symptom := verdict.Symptom{Kind: verdict.RanTwice, Task: "job7", Client: 1, At: r.now, Events: r.cited}
+	if s := Of(finding.Finding{Run: &r.Result, Symptom: symptom}, 6); !slices.ContainsFunc(s.Lines, func(l *Line) bool { return l.Text == "XACK jobs 17-0" }) {
+		t.Error("the story lacks the acknowledgment")
+	}
+}
+
+func TestStoryHasTheErrorThatFollowsAFault(t *testing.T) {
+	r := newProbe()
+	r.request(0, "CLIENT SETINFO", "error ERR").Background = true
+	r.call(0, history.OpAcquire, "create").cite()
+	r.inject(0, fault.Partition)
+	r.request(0, "CLIENT SETINFO", "error ERR").Background = true
+	r.request(0, "connect", "error SessionExpired").Background = true
+	r.chatter(0, "a")
+	r.call(1, history.OpAcquire, "create").cite()
+	r.want(t, 4, `c0 connect -> error SessionExpired`, `!SETINFO`)
+}
+
+func TestStoryHasTheDeletionThatFreedTheLock(t *testing.T) {
+	r := newProbe()
+	r.call(0, history.OpAcquire, "SETNX").cite()
+	q := r.request(2, "KV/Txn (80 bytes)", "9 bytes")
+	q.Deletes, q.Gloss, q.ReplyGloss = &wire.Deletion{}, "KV/Txn then delete k", "1 deleted"
+	r.chatter(2, "a")
+	r.call(1, history.OpAcquire, "SETNX").cite()
+	r.want(t, 4, `c2 KV/Txn then delete k -> 1 deleted`)
+}

@@ -215,7 +215,11 @@ func (g *Group) record() (*executor.Result, error) {
 	}
 	markTimeouts(r.History, r.Requests, g.lease)
 	c := g.hooks.Classifier
-	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.IsLockRequest(q) && !q.Pushed && q.Fault == "" })
+	// A story needs the reply by which a replica that connects again learns that its session has expired.
+	failsAnew := wire.NewErrors(r.Requests, r.FirstFault())
+	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool {
+		return !c.IsLockRequest(q) && !q.Pushed && q.Fault == "" && (!q.Background || !failsAnew(&q))
+	})
 	r.Scenario.Probe = new(g.probe)
 	// The executor has filled in r.Params, the parameters for the checker. Replace them by the
 	// workload's. Keep only the time at which the run ended and the stalls, because those were
