@@ -1,6 +1,8 @@
 package verdicts_test
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/report/story"
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -87,6 +90,61 @@ func TestStoriesOfProgressShowTheWaiter(t *testing.T) {
 			t.Errorf("%s: nobody asks for the lock", e.file)
 		}
 	}
+}
+
+// forEachProbe calls test with each recorded probe that has a finding.
+func forEachProbe(t *testing.T, test func(*testing.T, *executor.Result)) {
+	for _, e := range readEntries(t) {
+		if e.grade == "ok" || e.grade == "unknown" {
+			continue
+		}
+		t.Run(strings.TrimPrefix(e.file, "testdata/"), func(t *testing.T) {
+			t.Parallel()
+			r := &executor.Result{}
+			if r.Params, r.History = readHistory(t, e.file); r.Params.Kind.IsProbe() {
+				test(t, r)
+			}
+		})
+	}
+}
+
+// The words of a finding agree with its story: they deny no fault that it shows, and the first leader takes over from nobody.
+func TestWordsAgreeWithStories(t *testing.T) {
+	denial := regexp.MustCompile(`without any fault|with no fault\b|nothing was disturbed|undisturbed`)
+	forEachProbe(t, func(t *testing.T, r *executor.Result) {
+		for _, f := range findingsOf(t, r) {
+			s := f.Symptom
+			words := strings.Join([]string{f.Title, f.Advice, s.Note, s.Detail}, "; ")
+			if denial.MatchString(words) && slices.ContainsFunc(story.Of(f, 14).Lines, func(l *story.Line) bool { return l.Faulted }) {
+				t.Errorf("the story shows a fault: %s", words)
+			}
+			first := slices.IndexFunc(r.History, func(e history.Event) bool { return e.Op == history.OpWork })
+			if slices.Contains(s.Events, first) && strings.Contains(words, fmt.Sprintf("c%d has taken over", r.History[first].Client)) {
+				t.Errorf("c%d led from the start: %s", r.History[first].Client, words)
+			}
+		}
+	})
+}
+
+// The corpus has no texts of requests, so this test makes them up. They all differ, and so compete for the lines of a
+// story. One of them gets an error after the first fault, as the handshake of a session that has expired does.
+func TestStoriesHaveNewErrors(t *testing.T) {
+	forEachProbe(t, func(t *testing.T, r *executor.Result) {
+		for _, f := range findingsOf(t, r) {
+			at, client := (r.FirstFault()+f.Symptom.At)/2, f.Symptom.Client
+			if first, _ := f.Interval(); r.FirstFault() >= f.Symptom.At || at < first {
+				continue
+			}
+			r.Requests = []wire.Request{{Client: client, Text: "connect", Reply: "error SessionExpired", Background: true, Sent: at, Delivered: at, Answered: at}}
+			for i := range 20 {
+				at += (f.Symptom.At - at) / 2
+				r.Requests = append(r.Requests, wire.Request{Client: client, Text: strings.Repeat("a", i+1), Reply: "OK", Sent: at, Delivered: at, Answered: at})
+			}
+			if !slices.ContainsFunc(story.Of(f, 14).Lines, func(l *story.Line) bool { return l.Reply == "error SessionExpired" }) {
+				t.Errorf("%s: the story lacks the error", f.Title)
+			}
+		}
+	})
 }
 
 func findingsOf(t *testing.T, r *executor.Result) []finding.Finding {

@@ -103,6 +103,5 @@ var writtenTitles = map[string]string{
 	"retry/any/lease-lost":     "A valid lease ends when a client that lost the lock acquires again",
 	"reuse/any/two-holders":    "After a fault, the client's next lease does not hold",
 	"reuse/any/lease-lost":     "After a fault, the client loses its next lease",
-	"lock/any/call-hangs":      "A call of an undisturbed client never returns",
 	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
 }

@@ -477,6 +477,13 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s.Kind = verdict.LateWork
 	s.Client = stale.Client
 	s.At = stale.To
+	if last := p.LastEvent(stale.Client, successor.From, history.OpWork, history.OpStart); last < 0 || p.Index.Events[last].Op == history.OpStart {
+		// The stale replica never led, so the other has taken over nothing.
+		s.Note = fmt.Sprintf("works beside c%d, which began first", successor.Client)
+		s.Detail = fmt.Sprintf("c%d began to work %s after c%d, and did not wait for it to stop",
+			stale.Client, workTime(stale.From-successor.From), successor.Client)
+		return s
+	}
 	s.Note = fmt.Sprintf("still works after c%d has taken over", successor.Client)
 	s.Detail = fmt.Sprintf("c%d still worked %s after c%d had taken over",
 		stale.Client, workTime(stale.To-successor.From), successor.Client)

@@ -129,7 +129,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 		p.Report(s, []int{h.Began, h.Ended}, "lost the lock to a fault that left time to renew it")
 	default:
 		s.Kind = verdict.LeaseLost
-		s.Note = "lost, though undisturbed"
+		s.Note = "loses a valid lease"
 		p.Report(s, []int{h.Began, h.Ended},
 			"lost the lock %s after its grant, though no fault had hit it since", index.Text(at-h.Acquire.To))
 	}
