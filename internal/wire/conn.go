@@ -62,6 +62,8 @@ type call struct {
 	detail any
 	// committed reports that a rejection would leave client and server in different states.
 	committed bool
+	// charged is how many bytes of the request's last frame count for the flow control of HTTP/2.
+	charged int
 }
 
 // duplicate takes the place of the ID of a repeated request.

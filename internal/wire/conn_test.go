@@ -360,6 +360,46 @@ func TestConflictInHTTP2(t *testing.T) {
 	}
 }
 
+func TestRejectInGRPC(t *testing.T) {
+	const text = "error etcdserver: too many requests"
+	opened := []turn{down(h2(4, 0, 0, "")), up(http2Preface, h2(http2Headers, http2EndHeaders, 1, "\x83"+literalField(":path", "/etcdserverpb.Watch/Watch")))}
+	message := up(h2(http2Data, 0, 1, "1234567"))
+	answer := down(h2(http2Headers, http2EndHeaders, 1, "\x88"), h2(http2Data, 0, 1, "12345"))
+	head := literalField(":status", "200") + literalField("content-type", "application/grpc")
+	ending := func(head string) string {
+		fields := head + literalField("grpc-status", "8") + literalField("grpc-message", "etcdserver: too many requests")
+		return h2(http2Headers, http2EndHeaders|http2EndStream, 1, fields) + h2(http2Reset, 0, 1, be32(0)) + h2(8, 0, 0, be32(7))
+	}
+	for _, c := range []struct {
+		name  string
+		turns []turn
+		id    ID
+		want  string
+	}{
+		{"the first message", []turn{message}, 1, ending(head)},
+		{"a stream that has its head", []turn{message, answer, message}, 2, ending("")},
+		{"before another message", []turn{message, message}, 1, ending(head)},
+		{"behind an unanswered message", []turn{message, message}, 2, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSession(slices.Concat(opened, c.turns)...)
+			reply, ok := s.Reject(c.id)
+			if string(reply) != c.want {
+				t.Fatalf("Reject = %q, want %q", reply, c.want)
+			}
+			if !ok {
+				return
+			}
+			if got := s.log.Get(c.id); got.Reply != text || got.Outcome() != Refused || len(s.pending) > 0 {
+				t.Errorf("logged %+v, and %d requests await a reply", got, len(s.pending))
+			}
+			if got, want := string(s.Withdraw([]byte(message.bytes))), h2(http2Reset, 0, 1, http2Cancel); got != want {
+				t.Errorf("the server gets %q, want %q", got, want)
+			}
+		})
+	}
+}
+
 // FuzzConn splits its input into turns at each separator, and alternates between the sides.
 func FuzzConn(f *testing.F) {
 	const separator = "\xfe\xfe"

@@ -20,6 +20,7 @@ const (
 	http2Data         = 0
 	http2Headers      = 1
 	http2Reset        = 3
+	http2WindowUpdate = 8
 	http2Continuation = 9
 
 	http2EndStream  = 0x1
@@ -28,7 +29,8 @@ const (
 	http2Priority   = 0x20
 
 	http2PrioritySize = 5
-	http2Cancel       = "\x00\x00\x00\x08" // an error code
+	http2NoError      = "\x00\x00\x00\x00" // an error code
+	http2Cancel       = "\x00\x00\x00\x08" // another
 	http2MaxPayload   = 1 << 14            // that every peer accepts
 	http2TableSize    = 4096               // of HPACK, at first
 )
@@ -47,7 +49,8 @@ type http2 struct {
 // http2Stream is an open stream, and the detail of its calls.
 type http2Stream struct {
 	number uint32
-	method string // of gRPC; if it is set, the other fields are not used
+	headed bool   // the server has sent the head of its response
+	method string // of gRPC; if it is set, the fields below are not used
 
 	request  *http.Request // nil once it is logged
 	body     []byte
@@ -181,6 +184,9 @@ func (d *http2) fromClient(c *Conn, b []byte) message {
 	case s.request != nil && f.kind <= http2Headers:
 		m.id = s.continueRequest(c, f)
 	}
+	if i := c.index(m.id); i >= 0 && f.kind == http2Data {
+		c.pending[i].charged = n - http2Header
+	}
 	return m
 }
 
@@ -224,6 +230,7 @@ func (d *http2) fromServer(c *Conn, b []byte) message {
 		return m
 	}
 	status, _ := strconv.Atoi(h.Get(":status"))
+	s.headed = s.headed || status >= http.StatusOK
 	switch i := s.oldest(c); {
 	case s.response.status != 0 && f.kind == http2Data:
 		s.response.add(f.payload)
@@ -259,12 +266,47 @@ func (*http2) conflicts(_ string, detail any) bool {
 	return ok && s.method == "" && hasConflict(s.response.call.api)
 }
 
+// reject ends the request's stream with an error. The earlier messages of a stream must have their replies first,
+// because the server may have applied them.
 func (d *http2) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
 	s, ok := c.pending[i].detail.(*http2Stream)
-	if !ok || s.method != "" || !d.answered {
+	if !ok || !d.answered || s.oldest(c) != i {
 		return nil, ""
 	}
+	if s.method != "" {
+		reply, text = s.grpcError()
+	} else {
+		reply, text = s.httpError(conflict)
+	}
+	// The server never sees the frame, so the proxy must give the client its share of the window back.
+	if n := c.pending[i].charged; n > 0 {
+		reply = append(reply, http2Frame{http2WindowUpdate, 0, 0, binary.BigEndian.AppendUint32(nil, uint32(n))}.bytes()...)
+	}
+	// The stream's later messages will get no reply.
+	later := slices.DeleteFunc(c.pending[i+1:], func(p call) bool { return p.detail == s })
+	c.pending = c.pending[:i+1+len(later)]
 	delete(d.streams, s.number)
+	return reply, text
+}
+
+// grpcError returns the frames that end a call of gRPC with the error of an overloaded etcd, and their text.
+//
+// The code is RESOURCE_EXHAUSTED. UNAVAILABLE would test nothing new: a broken connection gives that code too, and
+// most clients then repeat a read by themselves, so that their caller never sees an error.
+func (s *http2Stream) grpcError() (reply []byte, text string) {
+	const code, description = "8", "etcdserver: too many requests"
+	fields := literalField("grpc-status", code) + literalField("grpc-message", description)
+	if !s.headed {
+		fields = literalField(":status", "200") + literalField("content-type", "application/grpc") + fields
+	}
+	trailers := http2Frame{http2Headers, http2EndHeaders | http2EndStream, s.number, []byte(fields)}
+	// The reset closes the client's half of the stream too, so that it ignores what the server has sent meanwhile.
+	reset := http2Frame{http2Reset, 0, s.number, []byte(http2NoError)}
+	return append(trailers.bytes(), reset.bytes()...), words("error", description)
+}
+
+// httpError returns the frames of an error response, and their text. conflict selects the error for contention.
+func (s *http2Stream) httpError(conflict bool) (reply []byte, text string) {
 	call := s.response.call
 	status, contentType, body := call.api.rejection(conflict)
 	text = call.api.reply(status, nil, []byte(body))
