@@ -43,6 +43,9 @@ type Skipper struct {
 	// clocks has the wall clocks, by their IDs. The one with the ID 0 has no offset.
 	clocks  map[int64]*Clock
 	transit transit
+	// timerfds has the timerfds that are set, and marks counts all that were ever created.
+	timerfds map[mark]*timerfd
+	marks    int64
 	// origin is the time from which the now method counts.
 	origin time.Time
 	// next is no later than the next timeout.
@@ -58,9 +61,8 @@ type Skipper struct {
 
 // A member is one of the processes of a Skipper.
 type member struct {
-	// timers has the timers that the Skipper keeps for the process: a timerfd by its descriptor, and the alarm.
-	timers map[int]*timer
-	role   role
+	alarm timer
+	role  role
 	// looked has the time that had been skipped when the process first looked at a file; see noteLook.
 	looked map[fileID]time.Duration
 	// problem says what the process has done that does not work on this clock, or is "".
@@ -94,14 +96,15 @@ type thread struct {
 func StartSkipper(cmd *exec.Cmd, ended func(error)) (*Skipper, error) {
 	host := newClock()
 	s := &Skipper{
-		members: map[int]*member{},
-		threads: map[*trace.Thread]*thread{},
-		tree:    newTree(host),
-		clocks:  map[int64]*Clock{0: host},
-		next:    never,
-		began:   hostTime(unix.CLOCK_REALTIME_COARSE),
-		uptime:  identify("/proc/uptime"),
-		origin:  time.Now(),
+		members:  map[int]*member{},
+		threads:  map[*trace.Thread]*thread{},
+		tree:     newTree(host),
+		clocks:   map[int64]*Clock{0: host},
+		timerfds: map[mark]*timerfd{},
+		next:     never,
+		began:    hostTime(unix.CLOCK_REALTIME_COARSE),
+		uptime:   identify("/proc/uptime"),
+		origin:   time.Now(),
 	}
 	hook := trace.Hook{
 		Rules: slices.Concat(
@@ -143,7 +146,7 @@ func hostTime(id int32) time.Duration {
 
 func (s *Skipper) start(t *trace.Thread) {
 	if t.ID == t.Process {
-		m := &member{timers: map[int]*timer{}, looked: map[fileID]time.Duration{}}
+		m := &member{alarm: timer{due: never}, looked: map[fileID]time.Duration{}}
 		if parent := s.members[t.Parent]; parent != nil {
 			m.role = parent.role
 		}
@@ -192,23 +195,22 @@ func (s *Skipper) poll() bool {
 // expire ends the waits and fires the timers that are due, and updates s.next.
 func (s *Skipper) expire() {
 	now := s.now()
-	s.next = never
-	disturb := func(m *member, due time.Duration) {
-		if due <= now && m.role != server {
-			s.rested = -1
-		}
-	}
+	s.next = s.expireTimers(now)
 	for _, t := range s.threads {
-		if t.wait != nil {
-			disturb(t.process, t.wait.due)
-			s.next = min(s.next, t.wait.expire(t.Thread, now))
+		if t.wait == nil {
+			continue
 		}
+		if t.wait.due <= now {
+			s.disturb(t.process)
+		}
+		s.next = min(s.next, t.wait.expire(t.Thread, now))
 	}
-	for id, m := range s.members {
-		for fd, timer := range m.timers {
-			disturb(m, timer.due)
-			s.next = min(s.next, timer.expire(id, fd, now))
-		}
+}
+
+// disturb notes that a process is about to be woken; see Skipper.rested.
+func (s *Skipper) disturb(m *member) {
+	if m.role != server {
+		s.rested = -1
 	}
 }
 

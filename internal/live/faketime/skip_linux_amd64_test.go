@@ -303,6 +303,7 @@ func TestWhatCannotBeSkippedIsReported(t *testing.T) {
 		"socket-timeout": "uses the socket option SO_RCVTIMEO",
 		"dial":           "connects to " + address,
 		"heartbeat-file": "/heartbeat, which has the host's",
+		"send-timerfd":   "may be a timerfd",
 		"uptime":         "may take the time from /proc/uptime",
 	} {
 		if err := run(os.Args[0], program); !errors.Is(err, ErrNotSkipped) || !strings.Contains(err.Error(), want) {
@@ -369,6 +370,14 @@ func init() {
 	programs["heartbeat-file"] = func() {
 		_ = os.WriteFile(os.Getenv("DIR")+"/heartbeat", nil, 0o600)
 		readTwice(os.Getenv("DIR") + "/heartbeat")
+	}
+	programs["send-timerfd"] = func() {
+		ends, _ := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+		fd, _ := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, 0)
+		_ = unix.TimerfdSettime(fd, 0, &unix.ItimerSpec{Value: unix.Timespec{Sec: 600}}, nil)
+		_ = unix.Sendmsg(ends[0], []byte{0}, unix.UnixRights(fd), nil, 0)
+		_ = unix.Close(fd)
+		time.Sleep(time.Hour)
 	}
 	programs["dial"] = func() { _, _ = net.Dial("tcp", os.Getenv("OUTSIDE")) }
 	programs["socket-timeout"] = func() {

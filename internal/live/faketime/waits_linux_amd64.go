@@ -1,13 +1,12 @@
 package faketime
 
-// This file makes timeouts and timers follow the clock of a Skipper.
+// This file makes timeouts follow the clock of a Skipper.
 //
 // A call with a timeout runs unchanged, because the kernel's clock is never ahead of the Skipper's. If the call is still
 // waiting when its time has come, the Skipper interrupts it, and changes its result to that of a timeout.
 
 import (
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -185,143 +184,6 @@ func clearDescriptorSets(t *trace.Thread, args [6]uint64) {
 	for _, set := range args[1:4] {
 		t.Write(set, make([]byte, 8*words)) // fails for a null pointer
 	}
-}
-
-// A timer is a timerfd or the alarm of a process. The Skipper keeps it in place of the kernel.
-type timer struct {
-	clock uint32
-	// due is never if the timer is not set. interval is 0 unless the timer repeats.
-	due, interval time.Duration
-	// ticks counts the expiries of a timerfd that its owner had not read at the latest of them.
-	ticks uint64
-}
-
-// alarm is the key of a process's alarm, which is no descriptor.
-const alarm = -1
-
-func (s *Skipper) timerRules() []trace.Rule {
-	return []trace.Rule{
-		{Call: unix.SYS_ALARM, Enter: s.alarm},
-		{Call: unix.SYS_SETITIMER, When: []trace.Condition{trace.Equal(0, uint32(unix.ItimerReal))}, Enter: s.setitimer},
-		{Call: unix.SYS_TIMERFD_CREATE, Enter: s.timerfdCreate},
-		{Call: unix.SYS_TIMERFD_SETTIME, Enter: s.timerfdSettime},
-	}
-}
-
-func (s *Skipper) alarmOf(t *trace.Thread) *timer {
-	timers := s.members[t.Process].timers
-	if timers[alarm] == nil {
-		timers[alarm] = &timer{due: never}
-	}
-	return timers[alarm]
-}
-
-func (s *Skipper) alarm(t *trace.Thread) {
-	left := s.setTimer(s.alarmOf(t), time.Duration(uint32(t.Call.Args[0]))*time.Second, 0)
-	t.Skip(int64((left + time.Second - 1) / time.Second))
-}
-
-func (s *Skipper) setitimer(t *trace.Thread) {
-	s.exchange(t, s.alarmOf(t), timeval, t.Call.Args[1], t.Call.Args[2], 0)
-}
-
-func (s *Skipper) timerfdCreate(t *trace.Thread) {
-	t.AfterCall(func(fd int64) {
-		if fd >= 0 {
-			s.members[t.Process].timers[int(fd)] = &timer{clock: uint32(t.Call.Args[0]), due: never}
-		}
-	})
-}
-
-func (s *Skipper) timerfdSettime(t *trace.Thread) {
-	fd := int(int32(t.Call.Args[0]))
-	m := s.members[t.Process].timers[fd]
-	if m == nil || fd == alarm || resetTimerfd(t.Process, fd) != nil {
-		s.fail(t.Process, "sets a timerfd that it has inherited or copied")
-		return
-	}
-	var origin time.Duration
-	if t.Call.Args[1]&unix.TFD_TIMER_ABSTIME != 0 {
-		origin = s.reading(t, m.clock)
-	}
-	s.exchange(t, m, timespec, t.Call.Args[2], t.Call.Args[3], origin)
-}
-
-// exchange executes a call that sets the timer m from the address "next", and stores its previous setting at "previous".
-// A setting is an interval and a value. The value is 0 to stop the timer, and otherwise the origin plus the delay.
-func (s *Skipper) exchange(t *trace.Thread, m *timer, f timeFormat, next, previous uint64, origin time.Duration) {
-	interval := f.read(t, next)
-	delay := f.read(t, next+timeSize)
-	if delay != 0 {
-		delay = max(1, delay-origin)
-	}
-	f.write(t, previous, m.interval) // fails for a null pointer
-	f.write(t, previous+timeSize, s.setTimer(m, delay, interval))
-	t.Skip(0)
-}
-
-// setTimer sets m, or stops it if the delay is 0. It returns the time that was left, or 0 if m was not set.
-func (s *Skipper) setTimer(m *timer, delay, interval time.Duration) (left time.Duration) {
-	if m.due != never {
-		left = max(time.Microsecond, m.due-s.now())
-	}
-	m.due = never
-	m.interval = interval
-	if delay != 0 {
-		m.due = min(never, s.now()+delay)
-	}
-	s.next = min(s.next, m.due)
-	return left
-}
-
-// expire fires the timer with the key fd if it is due. It returns when the timer is due next.
-func (m *timer) expire(process, fd int, now time.Duration) time.Duration {
-	if m.due > now {
-		return m.due
-	}
-	var err error
-	if fd == alarm {
-		err = unix.Kill(process, unix.SIGALRM)
-	} else {
-		err = m.tick(process, fd, now) // fails if the process has closed it
-	}
-	if err != nil || m.interval == 0 {
-		m.due = never
-	} else {
-		m.due = min(never, now+m.interval-(now-m.due)%m.interval)
-	}
-	return m.due
-}
-
-// tick makes a timerfd of a process readable. It wakes the readers before it returns, unlike a timer of the kernel.
-func (m *timer) tick(process, fd int, now time.Duration) error {
-	own, err := borrow(process, fd)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(own)
-	if unread, _ := unix.Poll([]unix.PollFd{{Fd: int32(own), Events: unix.POLLIN}}, 0); unread <= 0 {
-		m.ticks = 0
-	}
-	m.ticks++
-	if m.interval > 0 {
-		m.ticks += uint64((now - m.due) / m.interval)
-	}
-	const setTicks = 0x40085400 // TFD_IOC_SET_TICKS; see timerfd_create(2)
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(own), setTicks, uintptr(unsafe.Pointer(&m.ticks))); errno != 0 {
-		return errno
-	}
-	return nil
-}
-
-// resetTimerfd makes a timerfd of a process forget that it has expired.
-func resetTimerfd(process, fd int) error {
-	own, err := borrow(process, fd)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(own)
-	return unix.TimerfdSettime(own, 0, new(unix.ItimerSpec), nil)
 }
 
 // refusalRules returns the rules for the timers that a Skipper cannot keep.

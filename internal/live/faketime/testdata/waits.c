@@ -13,6 +13,7 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define HOUR 3600
@@ -78,6 +79,37 @@ static int until_timerfd(void) {
   return read(fd, &count, sizeof count) > 0;
 }
 
+static int timerfd_for(long seconds) {
+  int fd = timerfd_create(CLOCK_MONOTONIC, 0);
+  timerfd_settime(fd, 0, &(struct itimerspec){.it_value = {seconds, 0}}, NULL);
+  return fd;
+}
+
+static int expires(int fd) { return poll(&(struct pollfd){fd, POLLIN}, 1, 2 * HOUR * 1000) == 1; }
+
+static int by_copied_timerfd(void) {
+  int fd = timerfd_for(HOUR), copy = dup(fd);
+  close(fd);
+  return expires(copy);
+}
+
+static int by_timerfd_set_through_copy(void) {
+  int fd = timerfd_for(HOUR / 4);
+  timerfd_settime(dup(fd), 0, &(struct itimerspec){.it_value = {HOUR, 0}}, NULL);
+  return expires(fd);
+}
+
+// The expiry of the first timer must not reach the one that has taken its number.
+static int by_replaced_timerfd(void) { return expires(dup2(timerfd_for(HOUR), timerfd_for(HOUR / 4))); }
+
+static int by_inherited_timerfd(void) {
+  int status, fd = timerfd_for(HOUR);
+  pid_t child = fork();
+  if (child == 0) _exit(!expires(fd));
+  close(fd);
+  return waitpid(child, &status, 0) == child && status == 0;
+}
+
 static sigset_t alarms;
 
 static int by_alarm(void) {
@@ -95,6 +127,7 @@ static struct way {
 } ways[] = {
     WAY(by_nanosleep), WAY(by_sleep), WAY(until_monotonic), WAY(until_wall), WAY(by_poll), WAY(by_ppoll), WAY(by_futex),
     WAY(by_select), WAY(by_epoll), WAY(by_condition), WAY(by_timerfd), WAY(until_timerfd), WAY(by_alarm),
+    WAY(by_copied_timerfd), WAY(by_timerfd_set_through_copy), WAY(by_replaced_timerfd), WAY(by_inherited_timerfd),
 };
 #define WAYS (sizeof ways / sizeof *ways)
 
