@@ -39,6 +39,9 @@ type Outcome struct {
 	Status ProbeStatus `json:"status"`
 	// Reason says why the status is ProbeNotReached or ProbeUnknown.
 	Reason string `json:"reason,omitempty"`
+	// Declined names a fault that never fired because the protocol does not allow it at the request at
+	// which it was aimed, as in "error-reply at COMMIT". It is "" if there is none.
+	Declined string `json:"declined,omitempty"`
 	// Validity is the time from the victim's first grant to the deadline of that lease, or 0 if the
 	// lease has no deadline.
 	Validity time.Duration `json:"validity_ns,omitempty"`

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 )
 
 // Record returns what has happened to the given locks since the given true time. All times in the
@@ -59,7 +60,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		d.maskDetails(r.History)
 	}
 	if d.scenario.Kind.IsProbe() {
-		r.Outcome = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier}
+		r.Outcome = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier, Declined: r.declined()}
 		// Count only the requests of this probe. The number in facts.StoreOps covers the whole life
 		// of the world, which includes the warm-up and any earlier runs with the same clients.
 		facts.StoreOps = int64(len(r.Requests))
@@ -88,6 +89,18 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		Stalled:    r.Params.Stalled(0, r.Params.End),
 	}
 	return r
+}
+
+// declined returns the value of Outcome.Declined.
+func (r *Result) declined() string {
+	for _, q := range r.Requests {
+		// A fault that is aimed at many requests may have fired at another one.
+		fired := func(x sim.Firing) bool { return x.Fault.Effect == q.Declined && x.Fault.Repeats() }
+		if q.Declined != "" && !slices.ContainsFunc(r.Firings, fired) {
+			return string(q.Declined) + " at " + q.Op
+		}
+	}
+	return ""
 }
 
 // noteFacts adds to the history the faults that the simulator injected by itself, which are those

@@ -253,10 +253,13 @@ func (e *engine) summarize() *Summary {
 	}
 	unrun := 0
 	for _, x := range e.selected() {
-		if r := x.Result(); r != nil {
-			s.Probes = append(s.Probes, r)
-		} else {
+		switch r := x.Result(); {
+		case r == nil:
 			unrun++
+		case r.Outcome.Status == executor.ProbeNotReached && r.Outcome.Declined != "":
+			e.NoteNotTested(r.Outcome.Declined, workload.NotInProtocol)
+		default:
+			s.Probes = append(s.Probes, r)
 		}
 		if s.Doubtful == nil {
 			s.Doubt, s.Doubtful = x.hiddenDoubt()

@@ -185,3 +185,17 @@ func TestLimitationIsNotHighlightedAboveAViolation(t *testing.T) {
 		}
 	}
 }
+
+func TestFaultThatProtocolLacksIsNotTested(t *testing.T) {
+	e := testEngine()
+	for i, declined := range []string{"error-reply at COMMIT", "error-reply at COMMIT", ""} {
+		r := e.resultOf(script.Probe{Script: "A.acquire", Point: script.Point{Step: "acquire", Index: i + 1}, Fault: fault.Fault{Effect: fault.ErrorReply}})
+		r.Outcome.Status, r.Outcome.Declined = executor.ProbeNotReached, declined
+		e.Adopt(r)
+		e.add(*r.Scenario.Probe).optional = false
+	}
+	s := e.summarize()
+	if s.Count(executor.ProbeNotReached) != 1 || s.Planned != 1 || len(s.NotTested) != 1 || s.NotTested[0].What != "error-reply at COMMIT" {
+		t.Errorf("%d of %d probes were not reached; not tested: %v", s.Count(executor.ProbeNotReached), s.Planned, s.NotTested)
+	}
+}

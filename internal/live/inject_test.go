@@ -280,12 +280,15 @@ func TestInjectFindsOpaqueWriteByPosition(t *testing.T) {
 }
 
 func TestInjectCannotRejectUnknownProtocol(t *testing.T) {
-	p, _ := opaqueProxy(t)
+	p, log := opaqueProxy(t)
 	in := inject(t, Targets{Clients: []Client{{Proxies: []*Proxy{p}}}}, fault.ErrorReply, first(fault.Sent))
 	c := dial(t, p)
 	c.send("hello")
 	c.expect("hello")
 	in.expectArmed()
+	if got := log.Get(1).Declined; got != fault.ErrorReply {
+		t.Errorf("the request has declined %q", got)
+	}
 }
 
 func TestInjectDelayedRequestOutlivesClient(t *testing.T) {

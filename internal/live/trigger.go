@@ -48,6 +48,8 @@ func (in *injection) reach(t *tap, id wire.ID, can func(*injection) bool) (fired
 		t.log.Hit(id, in.Effect)
 		in.fire()
 		return true
+	default:
+		t.log.Decline(id, in.Effect)
 	}
 	return false
 }

@@ -65,6 +65,8 @@ type Request struct {
 	Replied time.Duration `json:"-"`
 	// Fault is the fault that fired at this request, if any.
 	Fault fault.Effect `json:"fault,omitempty"`
+	// Declined is a fault that was aimed at this request, but that the protocol does not allow there.
+	Declined fault.Effect `json:"-"`
 
 	// refusal, if set, matches the replies other than errors by which the server turns the request down. If ambiguous
 	// is set, a request that was applied can get them too.
@@ -137,6 +139,9 @@ func (l *Log) Answered(id ID) { l.update(id, func(r *Request) { r.Answered = l.n
 
 // Hit records that a fault fired at a request.
 func (l *Log) Hit(id ID, k fault.Effect) { l.update(id, func(r *Request) { r.Fault = k }) }
+
+// Decline records that a fault could not fire at a request; see Request.Declined.
+func (l *Log) Decline(id ID, k fault.Effect) { l.update(id, func(r *Request) { r.Declined = k }) }
 
 func (l *Log) update(id ID, f func(*Request)) {
 	if id <= 0 {

@@ -62,14 +62,19 @@ func (f *Facts) NoteFirst(beginning, rest string) {
 	}
 }
 
-// NoteNotTested records that something was not tested, and why.
+// NoteNotTested records that something was not tested, and why, unless f says so already.
 func (f *Facts) NoteNotTested(what, why string) {
-	if i := slices.IndexFunc(f.NotTested, func(n NotTested) bool { return n.Why == why }); i >= 0 {
-		f.NotTested[i].What += ", " + what
-	} else {
+	switch i := slices.IndexFunc(f.NotTested, func(n NotTested) bool { return n.Why == why }); {
+	case i < 0:
 		f.NotTested = append(f.NotTested, NotTested{What: what, Why: why})
+	case !slices.Contains(strings.Split(f.NotTested[i].What, ", "), what):
+		f.NotTested[i].What += ", " + what
 	}
 }
+
+// NotInProtocol is the reason for not testing a fault that the lock's requests cannot take. For example,
+// the proxy knows no error with which it could answer them.
+const NotInProtocol = "the proxy cannot inject that in this protocol"
 
 // NotTested names faults, scripts or checks that were left out for one reason.
 type NotTested struct {

@@ -35,8 +35,10 @@ func Judge(ctx context.Context, r *executor.Result) {
 		// This case comes before ProbeNotReached, which means that the fault never fired, because a
 		// violation counts even then.
 		o.Status = executor.ProbeViolation
+	case o.Status == executor.ProbeNotReached && o.Declined != "":
+		o.Reason = NotInProtocol
 	case o.Status == executor.ProbeNotReached:
-		o.Reason = "the victim did not send that request, or its protocol does not allow the fault there"
+		o.Reason = "the victim did not send that request"
 	case v.Verdict == verdict.Unknown && len(v.Symptoms) > 0 && v.Symptoms[0].Undecided:
 		o.Status = executor.ProbeUnknown
 		o.Reason = v.Symptoms[0].Detail

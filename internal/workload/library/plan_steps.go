@@ -97,6 +97,7 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	e.NoteNoRequests(runs[0], "env.directory", e.Subject.Program != nil)
 	e.noteUnnamedRequests(runs)
 	e.noteRefusedCalls(runs)
+	e.noteMissingConflicts(runs)
 	for i, name := range sites {
 		if points, complete := e.planStep(name, ofScript(runs, name)); i == 0 && complete && !e.Profile.Files {
 			acquire = points
@@ -188,6 +189,25 @@ func (e *planner) noteRefusedCalls(runs []*executor.Result) {
 	if slices.ContainsFunc(runs, func(r *executor.Result) bool { return slices.ContainsFunc(r.History, refused) }) {
 		e.NoteNotTested(script.VerbReadInWrite,
 			"the lock refuses a read inside a write; clear the adapter's ability read_in_write to save time")
+	}
+}
+
+// noteMissingConflicts lists the faults that forge an error for contention as not tested, if the runs have
+// requests to a real server, and none of them can get such an error. faultsAt plans no probes for them then.
+func (e *planner) noteMissingConflicts(runs []*executor.Result) {
+	sent := false
+	for _, r := range runs {
+		for _, q := range r.Requests {
+			if q.Conflicts {
+				return
+			}
+			sent = sent || q.Connection > 0
+		}
+	}
+	for _, effect := range fault.Effects() {
+		if sent && effect.Info().NeedsProtocol {
+			e.NoteNotTested(string(effect), workload.NotInProtocol)
+		}
 	}
 }
 

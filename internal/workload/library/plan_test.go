@@ -104,6 +104,16 @@ func TestUnnamedRequestsAreNotTested(t *testing.T) {
 	}
 }
 
+func TestMissingConflictsAreNotTested(t *testing.T) {
+	for q, want := range map[*wire.Request]int{{Connection: 1}: 1, {Connection: 1, Conflicts: true}: 0, {}: 0} {
+		e := testPlanner()
+		e.noteMissingConflicts([]*executor.Result{{Requests: []wire.Request{*q}}})
+		if len(e.NotTested) != want {
+			t.Errorf("%+v: not tested: %v", q, e.NotTested)
+		}
+	}
+}
+
 func TestStalledSamplesDoNotCount(t *testing.T) {
 	sample := func(stalls ...history.Stall) *executor.Result {
 		return &executor.Result{Params: history.Params{TTL: 3 * time.Second, Stalls: stalls}}

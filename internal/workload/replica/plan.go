@@ -233,7 +233,7 @@ func (e *Planner) AddSupported(probes []script.Probe) {
 			// played.
 			e.Unsupported[p.FaultName()] = err.Error()
 		case p.Fault.Effect.Info().Answers && !parsed, p.Fault.Effect.Info().NeedsProtocol && !conflicts:
-			e.Unsupported[p.FaultName()] = "the proxy knows no such error for the lock's requests"
+			e.Unsupported[p.FaultName()] = workload.NotInProtocol
 		default:
 			e.Add(p)
 		}
