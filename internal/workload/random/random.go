@@ -206,6 +206,13 @@ func (o *orchestrator) play(d *executor.Driver) error {
 	// Await acts as a sleep. Unlike a plain sleep, it lasts longer by any time in which the host
 	// stalls.
 	d.Await(healed+d.LivenessPhase()-d.Now(), func() bool { return false })
+	// If the only grants since then went to acquires that began earlier, they do not show that a new client
+	// can get the lock, but have used up the time in which to find that out. On a slow network that is usual.
+	for range s.Clients + 1 {
+		if o.lastGranted.Load() >= int64(healed) && o.lastAsked.Load() < int64(healed) {
+			d.Await(d.LivenessPhase(), func() bool { return false })
+		}
+	}
 	o.result = d.Record(0, o.locks, false)
 	o.facts = d.World().Facts()
 	o.result.Scenario = s

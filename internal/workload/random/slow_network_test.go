@@ -14,13 +14,17 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// jammed is a lock whose acquires wait for ever.
+// jammed is a lock whose acquires wait for ever, unless they begin before the time "from".
 type jammed struct {
 	subject.Locker
-	env subject.Env
+	env  subject.Env
+	from time.Duration
 }
 
-func (l jammed) Acquire(ctx context.Context, _ string, _ subject.Options) (subject.Lease, error) {
+func (l jammed) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
+	if l.env.Runtime.Now() < l.from {
+		return l.Locker.Acquire(ctx, name, o)
+	}
 	return nil, l.env.Runtime.Sleep(ctx, time.Hour)
 }
 
@@ -42,7 +46,7 @@ func TestStuckLockIsConvictedOnSlowNetwork(t *testing.T) {
 		open := stuck.New
 		stuck.New = func(env subject.Env) (subject.Locker, error) {
 			l, err := open(env)
-			return jammed{l, env}, err
+			return jammed{l, env, 0}, err
 		}
 		r, err := random.Runner{}.Run(t.Context(), stuck, s)
 		if err != nil {
@@ -53,6 +57,33 @@ func TestStuckLockIsConvictedOnSlowNetwork(t *testing.T) {
 		}
 		if distance == 0 && r.Params.End != s.Length() {
 			t.Errorf("on a fast network the run took %s, want %s", r.Params.End, s.Length())
+		}
+	}
+}
+
+// The acquires that are under way when the faults end are granted later. That must not hide that no new one is.
+func TestEarlierAcquiresDoNotHideStuckLock(t *testing.T) {
+	first := fixture.FirstSeed(t)
+	for seed := first; seed < first+5; seed++ {
+		s := fixture.Short(t, reference.Fair().Name, "none")
+		s.Workload = scenario.Workload{HoldMax: s.TTL, ThinkMax: s.TTL / 10, EffectEvery: s.TTL}
+		s = fixture.Draw(t, s, seed)
+		s.World = &scenario.Variant{}
+		for range s.Clients {
+			s.World.Clients = append(s.World.Clients, scenario.Client{Distance: scenario.Duration(time.Second)})
+		}
+		stuck := reference.Fair()
+		open := stuck.New
+		stuck.New = func(env subject.Env) (subject.Locker, error) {
+			l, err := open(env)
+			return jammed{l, env, s.HealAt()}, err
+		}
+		r, err := random.Runner{}.Run(t.Context(), stuck, s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, _ := r.Verdict.Property(verdict.Progress); p.Verdict != verdict.Violation {
+			t.Errorf("with seed %d, progress is %s: %s", seed, p.Verdict, p.Detail)
 		}
 	}
 }

@@ -43,6 +43,9 @@ type generator struct {
 	// client holds the lock. c0 sets the flag when it is ready to release (see releaseLate). The next
 	// client that is granted lock 0 clears the flag (see worker.useLease), which tells c0 to go ahead.
 	overdue atomic.Bool
+	// lastGranted is the true time of the latest grant, and lastAsked the latest at which a successful
+	// acquire began.
+	lastGranted, lastAsked atomic.Int64
 }
 
 // A worker draws and makes the calls of one goroutine of a client. The worker's methods run on that
@@ -281,7 +284,13 @@ func (w *worker) acquire(i int, o subject.Options) *call.Grant {
 		// sends its write.
 		s.GiveUpAtWrite = w.guarantees.Withdraws > 0 && w.coin("give-up/at-write")
 	}
-	return w.do(s)
+	asked := w.Now()
+	g := w.do(s)
+	if g != nil {
+		w.lastGranted.Store(int64(w.Now()))
+		w.lastAsked.Store(max(w.lastAsked.Load(), int64(asked))) // a lost race only prolongs the run
+	}
+	return g
 }
 
 // release releases g.
