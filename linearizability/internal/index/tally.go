@@ -36,6 +36,8 @@ const (
 	// ExemptCutShort means that the case ended before the time limit that was to be checked: the
 	// client crashed, released the lock or was closed, or the run ended.
 	ExemptCutShort
+	// ExemptFencedOnly means that the lock admits that its holds may overlap; see history.Promises.FencedOnly.
+	ExemptFencedOnly
 	numExemptions
 )
 
@@ -50,6 +52,7 @@ var exemptionNames = [numExemptions]string{
 	ExemptDisturbed:      "disturbed",
 	ExemptNotMeasured:    "not-measured",
 	ExemptCutShort:       "cut-short",
+	ExemptFencedOnly:     "fenced-only",
 }
 
 // A Tally counts the cases of one property, indexed by their exemption. The element NotExempt

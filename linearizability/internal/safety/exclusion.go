@@ -59,9 +59,11 @@ func MutualExclusion(p *timeline.Pass) {
 		if overlap == nil {
 			continue
 		}
-		// A lock that promises FencedOnly has declared that its holds may overlap, so even an unexcused
-		// overlap is only a limitation.
-		if unexcused := conflict(p, ExcusingModel(p), holds, ExcusedEnd(p)); unexcused != nil && !p.Promises.FencedOnly {
+		switch unexcused := conflict(p, ExcusingModel(p), holds, ExcusedEnd(p)); {
+		case unexcused != nil && p.Promises.FencedOnly:
+			p.Symptoms = append(p.Symptoms, admitted(p, unexcused))
+			continue
+		case unexcused != nil:
 			p.Symptoms = append(p.Symptoms, describeOverlap(p, unexcused))
 			count += max(1, excess)
 			continue
@@ -442,6 +444,15 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 		s.Note = fmt.Sprintf("c%d is a stale holder", stale.Client)
 	}
 	p.Tally.Count(why)
+	return s
+}
+
+// admitted is like limitation, for an overlap whose only excuse is that the lock promises FencedOnly.
+func admitted(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
+	s := describeOverlap(p, overlap)
+	s.Kind, s.Grade = verdict.StaleHolder, verdict.GradeLimitation
+	s.Lacks = "exclusion without fencing"
+	p.Tally.Count(index.ExemptFencedOnly)
 	return s
 }
 
