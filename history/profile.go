@@ -19,6 +19,9 @@ type Profile struct {
 	Renewed bool `json:"renewed,omitempty"`
 	// RenewEvery is the interval between a holder's requests, or 0 if a holder sends none.
 	RenewEvery Duration `json:"renew_every,omitzero"`
+	// RenewalPause is how long the server's clients are known to put off a renewal that a fault has
+	// upset, however short the lease is. It is 0 for most servers.
+	RenewalPause Duration `json:"renewal_pause,omitzero"`
 	// Files reports that the requests of a library are system calls on files, so the library has no
 	// connection to lose.
 	Files bool `json:"files,omitempty"`

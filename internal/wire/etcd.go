@@ -30,6 +30,17 @@ func etcdLease(method string, message []byte) time.Duration {
 	return time.Duration(int32(protoNumber(message[grpcPrefix:], etcdGrantTTL))) * time.Second
 }
 
+// RenewalPause returns the history.Profile.RenewalPause of a lock that is renewed by requests like r.
+//
+// The official client of etcd looks for due keep-alives only twice a second, and waits as long before it replaces
+// a stream that has failed. It is made for leases of several seconds, and tests often use shorter ones.
+func (r Request) RenewalPause() time.Duration {
+	if r.Op == "Lease/LeaseKeepAlive" {
+		return time.Second / 2
+	}
+	return 0
+}
+
 // etcdHolds returns the key with a lease that a message of gRPC writes, and what it deletes or revokes. Of a
 // transaction it reads the first operation.
 func etcdHolds(method string, message []byte) (takes, releases Hold) {

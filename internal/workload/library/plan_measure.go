@@ -330,6 +330,9 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 			m.RenewEvery = shorter(m.RenewEvery, every)
 			e.laterRenewals = append(e.laterRenewals, filter(stepRequests(r, script.StepHold), afterFirstLease))
 		}
+		for _, q := range stepLog(r, script.StepHold) {
+			m.RenewalPause = max(m.RenewalPause, scenario.Duration(q.RenewalPause()))
+		}
 		m.Session = m.Session || e.repeatsOnlyIdleOps(stepLog(r, script.StepHold))
 	}
 	m.PollEvery = shorter(m.PollEvery, e.interval(r, script.Contender, hold))

@@ -318,7 +318,7 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	// Extend each hit of a fault by one ttl, because the client may be slow to repeat the request.
 	for _, f := range p.faultsAsFelt(client, p.TTL) {
 		if f.OfNetwork() && f.Hits(client) {
-			gaps = append(gaps, f.Span)
+			gaps = append(gaps, p.withRenewalPause(client, f.Span))
 		} else if f.Impact() == fault.Outage {
 			outages = append(outages, f.Span)
 		}
@@ -326,6 +326,20 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	all := slices.Concat(addingUp(Union(gaps), p.timingOf(client).Brief, p.TTL), addingUp(outages, 0, p.TTL))
 	p.interruptions[client] = all
 	return all
+}
+
+// withRenewalPause extends s, in which a fault hit the client, by Profile.RenewalPause. It does so only if the
+// client went on sending requests after that pause, so it does not excuse a holder that has stopped renewing.
+func (p *Pass) withRenewalPause(client int, s index.Span) index.Span {
+	pause := p.Profile.RenewalPause.D()
+	if pause == 0 || s.To == index.Never {
+		return s
+	}
+	over := s.To + pause
+	if next := p.NextRequest(client, over-limits.WorkSlack); next != index.Never && p.Running(over, next) <= pause {
+		s.To = over
+	}
+	return s
 }
 
 // addingUp finds the interruptions among the given gaps, which are spans in which a client could
