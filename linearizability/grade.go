@@ -375,14 +375,14 @@ func find(v *verdict.Verdict, name string) *verdict.Property {
 }
 
 // skipped returns the reason why the script of a probe skipped a step, or "" if it skipped none. A
-// skip is ignored if there is a symptom of the kind Stuck or TakesNoTasks at the same time or
-// later. For example, a script skips a step because its client is not granted the lock, and the
+// skip is ignored if there is a symptom of the kind Stuck, StuckWaiter or TakesNoTasks at the same
+// time or later. For example, a script skips a step because its client is not granted the lock, and the
 // checker then finds that the lock is stuck. The skip was the lock's doing, so it does not make the
 // probe vacuous.
 func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 	for _, e := range t.Index.Events {
 		explains := func(s verdict.Symptom) bool {
-			return (s.Kind == verdict.Stuck || s.Kind == verdict.TakesNoTasks) && int64(s.At) >= e.At
+			return slices.Contains([]verdict.SymptomKind{verdict.Stuck, verdict.StuckWaiter, verdict.TakesNoTasks}, s.Kind) && int64(s.At) >= e.At
 		}
 		if e.Op == history.OpSkip && !slices.ContainsFunc(symptoms, explains) {
 			return cmp.Or(e.Detail, "a part of the script was skipped")

@@ -58,6 +58,9 @@ func probeHistory(text string) (history.Params, history.Events) {
 	if has("lazy") { // a brief fault then lasts up to 166
 		p.Profile.RenewEvery = history.Duration(800 * ms)
 	}
+	if has("pausing") {
+		p.Profile.RenewalPause = history.Duration(500 * ms)
+	}
 	if has("tied") {
 		p.Profile.Lease, p.Profile.Takeover = 0, history.Duration(ms)
 	}
@@ -69,6 +72,9 @@ const replaced = "acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; "
 
 // waited begins a history in which c0 waits long for the lock, and c1 is granted it just after c0.
 const waited = "acquire c3 0-1; release c3 1998-1999; acquire c0 2-2000; acquire c1 2000-2001; "
+
+// backingOff begins a history in which c0 has paused for 3000 between two requests before c1 releases the lock.
+const backingOff = "acquire c1 0-1; request! c0 3; request! c0 1000; request! c0 4000; release c1 5000-5001; "
 
 // probeCases has both sides of each bound and exemption. A limitation is in parentheses, a warning in
 // brackets, and a symptom that is undecided ends with "?". A lone "?" is an unknown verdict without a symptom.
@@ -145,6 +151,13 @@ var probeCases = []struct{ history, want string }{
 	// A cut or a delay that leaves time to renew excuses nothing.
 	{"renewed; acquire c0 0-1; cut! c0 10-343; acquire c1 2-1000", "two-holders"},
 	{"renewed; acquire c0 0-1; cut! c0 10-344; acquire c1 2-1000", "(stale-holder)"},
+	// The known pause of a client adds to a fault, unless the holder has stopped renewing.
+	{"renewed; acquire c0 0-1; cut! c0 500-501; request! c0 1002; acquire c1 2-1100", "two-holders"},
+	{"renewed pausing; acquire c0 0-1; cut! c0 500-501; request! c0 1002; acquire c1 2-1100", "(stale-holder)"},
+	{"renewed pausing; acquire c0 0-1; cut! c0 500-501; request! c0 1501; acquire c1 2-1100", "(stale-holder)"},
+	{"renewed pausing; acquire c0 0-1; cut! c0 500-501; request! c0 1502; acquire c1 2-1100", "two-holders"},
+	{"renewed pausing; acquire c0 0-1; cut! c0 500-501; request! c0 600; acquire c1 2-1100", "two-holders"},
+	{"renewed pausing; acquire c0 0-1; request! c0 1002; acquire c1 2-1100", "two-holders"},
 	{"renewed; acquire c0 0-1; cut! c0 10-344; cut! c2 11-20; acquire c1 2-1000", "(stale-holder)"},
 	{"renewed; acquire c0 0-1; delay! c0 10-343; acquire c1 2-1000", "two-holders"},
 	{"renewed; acquire c0 0-1; delay! c0 10-344; acquire c1 2-1000", "(stale-holder)"},
@@ -183,7 +196,7 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012 fail; acquire c2 1013-",
 		"stuck (stale-holder)"},
 	{"renewed; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012; release c0 1100-1101; acquire c2 1013-",
-		"stuck (stale-holder)"},
+		"stuck-waiter (stale-holder)"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; reenter! c0 1011-1012", "(stale-holder)"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; reenter! c0 1011-1012", "never-told told-late (stale-holder)"},
 	{"renewed signal; End=20000; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; " +
@@ -224,7 +237,7 @@ var probeCases = []struct{ history, want string }{
 	{"fixed signal; End=20000; acquire c1 0-1010 Token=2; cut! c1 1-5; acquire c0 6-7 Token=1; release c1 1011-1012",
 		"never-told told-late (stale-holder)"},
 	// The lease that a reentry takes ends like any other.
-	{"fixed deadline; End=20000; acquire c0 0-1; expire c0 990; reenter! c0 1500-1501; acquire c1 1502-", "stuck"},
+	{"fixed deadline; End=20000; acquire c0 0-1; expire c0 990; reenter! c0 1500-1501; acquire c1 1502-", "stuck-waiter"},
 	{"fixed deadline; End=20000; acquire c0 0-1; expire c0 990; reenter! c0 1500-1501; acquire c1 1502-2600", ""},
 	{"renewed; End=30000; acquire c0 0-1; cut! c0 2-1010; lost c0 900; reenter! c0 1011-1012; " +
 		"acquire c1 1013-1014; release c1 1015-1016; acquire c2 1017-", "stuck"},
@@ -327,9 +340,9 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; skip! c0 8999", "?"},
 	{"renewed; End=9000 Holders=2; acquire c1 0-1; acquire c0 2-", "stuck"},
 	{"renewed; End=9020; acquire c1 0-1; acquire c0 2-; release c1 5000-5001", ""},
-	{"renewed; End=9021; acquire c1 0-1; acquire c0 2-; release c1 5000-5001", "stuck"},
+	{"renewed; End=9021; acquire c1 0-1; acquire c0 2-; release c1 5000-5001", "stuck-waiter"},
 	{"renewed; End=5550; acquire c1 0-1; acquire c0 2-; crash c1 10", ""},
-	{"renewed; End=5551; acquire c1 0-1; acquire c0 2-; crash c1 10", "stuck"},
+	{"renewed; End=5551; acquire c1 0-1; acquire c0 2-; crash c1 10", "stuck-waiter"},
 	{"renewed permanent; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; skip! c0 8999", "(stuck)"},
 	{"renewed permanent; End=9000; acquire c0 2-", "stuck"},
 	{"renewed permanent; End=9000; acquire c1 0-1; release c1 2-5 info; cut! c1 3-4; acquire c0 6-", "(stuck)"},
@@ -340,16 +353,37 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; End=9000; acquire c0 0-; cut! c1 1-", ""},
 	{"fixed; End=14430; acquire c0 0-; cut! c0 1-410", ""},
 	{"fixed; End=14431; acquire c0 0-; cut! c0 1-410", "stuck"},
-	{"fixed; End=15000; acquire c0 0-; cut! c0 1-10; acquire c1 11-12; release c1 13-14", "stuck"},
+	{"fixed; End=15000; acquire c0 0-; cut! c0 1-10; acquire c1 11-12; release c1 13-14", "stuck-waiter"},
 	{"fixed; End=6000; pause! c1 0-1; acquire c0 2-3000 fail; acquire c0 3349-5900 fail", "stuck"},
 	{"fixed; End=6000; pause! c1 0-1; acquire c0 2-3000 fail; acquire c0 3350-5900 fail", ""},
 	// A holder that was replaced keeps nobody waiting, even if it does not know.
 	{"fixed; End=5120; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "(stale-holder)"},
-	{"fixed; End=5121; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "stuck (stale-holder)"},
+	{"fixed; End=5121; acquire c0 0-1; acquire c1 2-1000; release c1 1100-1101; acquire c2 1002-", "stuck-waiter (stale-holder)"},
 	{"fixed; End=9000; acquire c0 0-1 shared; acquire c1 2-3 shared; release c1 4-5; acquire c2 6-", ""},
 	// A later grant does not make up for the time before it was asked for.
 	{"renewed; End=5000; acquire c0 0-; acquire c1 4020-4030", ""},
-	{"renewed; End=5000; acquire c0 0-; acquire c1 4021-4030", "stuck"},
+	{"renewed; End=5000; acquire c0 0-; acquire c1 4021-4030", "stuck-waiter"},
+	// The lock is stuck only if a new client cannot get it either, when no lease can be left.
+	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 7000-", "stuck"},
+	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 7000-7001 fail Held Try", "stuck"},
+	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 500-501 fail Held Try", "stuck-waiter"},
+	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 8999-", "stuck-waiter"},
+	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 7000-7001", "stuck-waiter"},
+	// A waiter that backs off is only slow, for up to four times its longest pause, and until its next request.
+	{"renewed; " + backingOff + "request! c0 14000; acquire c0 2-14001", "[slow-waiter]"},
+	{"renewed; End=20020; " + backingOff + "acquire c0 2-", "[slow-waiter]"},
+	{"renewed; End=20021; " + backingOff + "acquire c0 2-", "stuck-waiter"},
+	{"renewed; End=14000; " + backingOff + "request! c0 6000; acquire c0 2-", "stuck-waiter"},
+	{"renewed; " + backingOff + "request! c0 4500 Lock=b; request! c0 6000 Lock=b; acquire c0 2-14001", "[slow-waiter]"},
+	{"renewed; " + backingOff + "acquire c0 2-; acquire c2 6000-6001 Try", "[slow-waiter]"},
+	{"renewed; " + backingOff + "acquire c0 2-7000; cut! c1 5100-5101", "[slow-waiter]"},
+	// An acquire that waits out a released lease is a warning, whatever hand-off was measured.
+	{"fixed sluggish; acquire c0 0-1; release c0 2-10; acquire c1 11-512", ""},
+	{"fixed sluggish; acquire c0 0-1; release c0 2-10; acquire c1 11-513", "[not-freed]"},
+	{"fixed sluggish; acquire c0 0-1; release c0 2-10; acquire c1 11-1000 Try", "[not-freed]"},
+	{"fixed sluggish; acquire c0 0-600; release c0 602-610; acquire c1 611-1211", ""},
+	{"fixed sluggish; acquire c0 0-1; release c0 2-10; acquire c1 11-1000; acquire c2 12-; give-up c2 900", ""},
+	{"fixed sluggish; cut! c1 0-1; acquire c0 3000-3001; release c0 3002-3010; acquire c1 3011-4000", ""},
 	// Tries that follow each other are one waiter.
 	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4019-4020 fail Held Try", "not-freed"},
 	{"fixed; acquire c0 0-4000 fail Held Try; acquire c0 4020-4021 fail Held Try", "stuck not-freed"},
@@ -492,7 +526,8 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 281-282 Try; delay! c0 3-11", ""},
 	{"fixed; acquire c1 0-1; acquire c0 11-; release c1 5-10; acquire c2 281-282 Try", ""},
 	{"fixed; acquire c1 0-1; acquire c0 2-; release c1 5-10; acquire c2 281-282", ""},
-	{"fixed; acquire c1 0-1; acquire c0 2-1000; release c1 5-10", ""},
+	{"fixed; acquire c1 0-1; acquire c0 2-530; release c1 5-10", ""},
+	{"fixed; acquire c1 0-1; acquire c0 2-531; release c1 5-10", "[slow-waiter]"},
 	// Requests end
 	{"renewed; acquire c0 0-1; release c0 2-10; request! c0 3010", ""},
 	{"renewed; acquire c0 0-1; release c0 2-10; request! c0 3011", "requests-continue"},
@@ -507,7 +542,7 @@ var probeCases = []struct{ history, want string }{
 	{"undeclared renewed; acquire c0 0-1; cut! c0 10-1600; acquire c1 2-1000", "two-holders+renewed"},
 	{"undeclared renewed signal; acquire c0 0-1; cut! c0 10-1600; lost c0 990; acquire c1 2-1000", ""},
 	{"undeclared renewed tied; acquire c0 0-1; cut! c0 10-20; acquire c1 2-11", "two-holders+connection"},
-	{"undeclared renewed permanent; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10", "stuck+permanent"},
+	{"undeclared renewed permanent; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 7000-", "stuck+permanent"},
 	{"renewed permanent; End=9000; acquire c1 0-1; release c1 2-5; cut! c1 3-4; acquire c0 6-", "stuck"},
 	{"renewed tied; acquire c0 0-1; pause! c0 10-2000; acquire c1 2-1000", "two-holders"},
 	// A lease must last as long as declared, whatever was measured.
@@ -638,6 +673,8 @@ func TestProbeVerdictFollowsFromItsFile(t *testing.T) {
 func TestProbeExemptionsAreCounted(t *testing.T) {
 	for text, want := range map[string][2]string{
 		"fixed; acquire c0 0-1; acquire c1 2-900":                                     {verdict.MutualExclusion, "checked 1; exempted 1 may-have-expired"},
+		"fixed; FencedOnly Tokens; acquire c0 0-1; acquire c1 2-900":                  {verdict.MutualExclusion, "checked 1; exempted 1 may-have-expired"},
+		"fixed; FencedOnly Tokens; acquire c0 0-1; acquire c1 2-3":                    {verdict.MutualExclusion, "checked 1; exempted 1 fenced-only"},
 		"renewed; acquire c0 0-1; cut! c0 5-6; lost c0 2000":                          {verdict.LeaseRetention, "checked 1"},
 		"renewed; acquire c0 0-1; cut! c0 5-339; lost c0 2000":                        {verdict.LeaseRetention, "checked 0; exempted 1 disturbed"},
 		"fixed; End=4021; acquire c0 0-; stall c-1 5-6":                               {verdict.Progress, "checked 1"},

@@ -135,6 +135,23 @@ func TestCorrectLocksPass(t *testing.T) {
 	}
 }
 
+// A waiter that is slow, or never wakes, does not make the lock stuck.
+func TestSleepingWaiters(t *testing.T) {
+	for want, c := range map[verdict.SymptomKind]struct {
+		toy     toy
+		verdict verdict.Status
+	}{
+		verdict.SlowWaiter:  {toy{renews: true, backsOff: true}, verdict.OK},
+		verdict.StuckWaiter: {toy{renews: true, oversleeps: true}, verdict.Violation},
+	} {
+		s := run(t, c.toy.subject(), watchable, only(script.Marathon))
+		wantVerdict(t, s, c.verdict)
+		if len(s.Findings) != 1 || s.Findings[0].Symptom.Kind != want {
+			t.Errorf("got %d findings, among them the violations %q; want one of %s", len(s.Findings), ids(s, false), want)
+		}
+	}
+}
+
 // showing returns the names of a few probes that show the findings of a kind.
 func showing(kind string) []string {
 	if name, _, ok := strings.Cut(kind, "/no-fault/"); ok {
@@ -193,10 +210,10 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{manual: true, renewalOnlyReads: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},
 		{toy{manual: true, renewalOnlyReads: true, noDeadline: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},
 		{toy{renews: true, wakeUpIsHandOff: true}, "A.acquire+B.wait+C.wait+C.cancel/no-fault/two-holders", ""},
-		{toy{renews: true, renewalsAddUp: true}, "marathon-crash/no-fault/stuck", "marathon-crash"},
+		{toy{renews: true, renewalsAddUp: true}, "marathon-crash/no-fault/stuck-waiter", "marathon-crash"}, // only its waiter sleeps
 		{toy{failsSometimes: true}, "A.acquire/no-fault/call-fails", ""},
 		{toy{renews: true, waitFails: true}, "A.acquire+B.wait/no-fault/call-fails", ""},
-		{toy{giveUpAfterError: true}, "acquire/interrupted/stuck", ""},
+		{toy{giveUpAfterError: true}, "acquire/interrupted/stuck-waiter", ""},
 	} {
 		t.Run(c.id, func(t *testing.T) {
 			t.Parallel()

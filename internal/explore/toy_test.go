@@ -29,6 +29,7 @@ type toy struct {
 	adopts                                                  bool // after a failed acquire, the next one takes over the record that it may have left
 	repeats                                                 bool // with adopts: an acquire whose write has failed makes the next attempt itself
 	ticks                                                   bool // with renews: a renewal is due at every tenth of the ttl, and is sent at once if it is overdue
+	backsOff                                                bool // a waiter pauses for twice as long as it has waited, up to 12 leases
 	// refusals, if set, counts the refused writes of all clients. A holder then renews after each.
 	refusals *atomic.Int64
 	// Bugs:
@@ -42,6 +43,7 @@ type toy struct {
 	renewerDies        bool // a failed renewal stops those of later leases too
 	watchesTooLate     bool // a release between the failed write and the watch is missed
 	hangsAfterError    bool
+	oversleeps         bool // after two leases, a waiter sleeps for a thousand
 	errorIsSuccess     bool
 	sharedByThreads    bool
 	innerReleaseFrees  bool
@@ -277,7 +279,7 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subject.Options)
 			l.grant(began)
 			return l, nil
 		}
-		if err := c.pause(ctx, name); err != nil {
+		if err := c.pause(ctx, name, rt.Now()-first); err != nil {
 			return nil, err
 		}
 	}
@@ -394,8 +396,13 @@ func (c *toyClient) woken(ctx context.Context, l *toyLease) (woken bool) {
 }
 
 // pause waits until the lock may be free.
-func (c *toyClient) pause(ctx context.Context, name string) error {
-	if !c.watches {
+func (c *toyClient) pause(ctx context.Context, name string, waited time.Duration) error {
+	switch settings := c.env.Settings; {
+	case c.oversleeps && waited > 2*settings.TTL:
+		return c.env.Runtime.Sleep(ctx, 1000*settings.TTL)
+	case c.backsOff:
+		return c.env.Runtime.Sleep(ctx, min(max(settings.PollEvery, 2*waited), 12*settings.TTL))
+	case !c.watches:
 		return c.env.Runtime.Sleep(ctx, c.env.Settings.PollEvery)
 	}
 	free := false

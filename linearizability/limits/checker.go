@@ -151,6 +151,19 @@ func FaultEndSlack(requestTimeout time.Duration) time.Duration { return requestT
 // waited for its second check.
 func ShortestWait(pollEvery time.Duration) time.Duration { return pollEvery / 2 }
 
+// BackOff is how long a waiter may pause before its next attempt, given the times of its attempts so far.
+// It is four times its longest pause: a waiter may double the pause, and draw it from the upper half.
+func BackOff(attempts []time.Duration) (pause time.Duration) {
+	for i := 1; i < len(attempts); i++ {
+		pause = max(pause, 4*(attempts[i]-attempts[i-1]))
+	}
+	return pause
+}
+
+// FreeAcquire is how long the acquire of a released lock may take, if the first acquire of that lock took
+// the given time. It is well below the ttl, so that a wait for the end of the released lease exceeds it.
+func FreeAcquire(ttl, first time.Duration) time.Duration { return ttl/2 + first }
+
 // SlowReentry applies to a reentry that is still waiting when its caller's lease ends. If it has by
 // then waited for longer than SlowReentry, it is taken to have waited for that end. A shorter wait
 // proves nothing, because the lease may happen to expire during a reentry of ordinary length. The

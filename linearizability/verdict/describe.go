@@ -51,6 +51,12 @@ var descriptions = map[SymptomKind]Description{
 	Stuck:         {Title: "The lock is stuck", Effect: "leaves the lock stuck"},
 	NotFreed:      {Title: "A released lock stays held", Effect: "keeps a released lock held"},
 	MissedRelease: {Title: "A waiter misses the release", Effect: "misses the release"},
+	StuckWaiter:   {Title: "A waiter is stuck while nobody holds the lock", Effect: "leaves a waiter stuck"},
+	SlowWaiter: {
+		Title:      "A waiter is slow to get a lock that nobody holds",
+		Effect:     "slows a waiter down",
+		NamesCause: true,
+	},
 	NoWait: {
 		Title:      "A blocking acquire gives up at once",
 		Effect:     "makes a blocking acquire give up at once",

@@ -43,11 +43,17 @@ const (
 	EarlyLoss SymptomKind = "early-loss"
 	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
 	ExpiredGrant SymptomKind = "expired-grant"
-	// Stuck means that a client could not acquire the lock in time, although nobody held it. For an
-	// application, it means that all replicas were idle for too long.
+	// Stuck means that a client which asked for the lock while nobody held it could not acquire it in
+	// time. For an application, it means that all replicas were idle for too long.
 	Stuck SymptomKind = "stuck"
+	// StuckWaiter means that a waiter was not granted the lock in time, although nobody held it any
+	// more. Unlike with Stuck, a client that asked later got the lock, or none asked.
+	StuckWaiter SymptomKind = "stuck-waiter"
+	// SlowWaiter is a warning: a waiter took long to get a lock that nobody held any more, for example
+	// because it backs off.
+	SlowWaiter SymptomKind = "slow-waiter"
 	// NotFreed means that a try was refused well after a successful release, although no other client
-	// had asked for the lock since.
+	// had asked for the lock since. It is a warning if the next acquire was granted, but had to wait.
 	NotFreed SymptomKind = "not-freed"
 	// MissedRelease means that a client kept waiting although the lock had been released and was
 	// free.

@@ -85,7 +85,7 @@ const (
 	// warnings and limitations get this grade too.
 	GradeViolation Grade = iota
 	// GradeWarning means that a minor fault, such as a brief partition, caused a needless wait or the
-	// needless loss of a lease, or that a replica was not seen to recover from a half-open connection.
+	// needless loss of a lease, that a waiter was slow, or that a replica was not seen to recover from a half-open connection.
 	// No client believed that it held the lock when it did not.
 	GradeWarning
 	// GradeLimitation means that the declared kind of lock cannot prevent the symptom, or that a

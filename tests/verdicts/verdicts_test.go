@@ -59,7 +59,7 @@ var mustCite = map[verdict.SymptomKind]string{
 	verdict.ToldLate:         "acquire ok.*acquire ok",
 	verdict.LeaseLost:        "acquire ok.*(lost|expire|release fail)",
 	verdict.LeaseDropped:     "acquire ok.*(lost|expire|release fail)",
-	verdict.NotFreed:         "release.*acquire fail",
+	verdict.NotFreed:         "release.*acquire (fail|ok)",
 	verdict.MissedRelease:    "acquire invoke.*release ok.*acquire ok",
 	verdict.CallFails:        "invoke.* (fail|info)",
 	verdict.ShortLease:       "acquire ok.*crash.*acquire ok",

@@ -216,11 +216,12 @@
   summary: >-
     A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.
   reports: [https://github.com/coleifer/walrus/issues/110]
-  want: [.*(expiry|pass|crash).*/no-fault/stuck]
+  want: [.*(expiry|pass|crash).*/no-fault/stuck(-waiter)?]
   only: [A.try+B.wait+A.crash]
   others:
-    acquire/canceled/stuck: >-
+    acquire/canceled/stuck: &sleeps-on >-
       Real, and the same bug: the lock of the canceled acquire expires, and the waiter sleeps on.
+    acquire/canceled/stuck-waiter: *sleeps-on
   first: at 975322ea the probe `expiry` found it, and passed on the fixed version. No other probe was run.
 
 - id: R12

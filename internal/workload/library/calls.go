@@ -5,6 +5,7 @@ package library
 // waits do nothing while the runner is halted; see the type probeRunner.
 
 import (
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -105,10 +106,20 @@ func (p *probeRunner) insist(left func() time.Duration, set ...*executor.Acquisi
 // awaitGrant waits until one acquire of the set is granted, for as long as a correct lock may need.
 // If that time runs out while an acquire is still waiting, it aborts the probe.
 func (p *probeRunner) awaitGrant(set ...*executor.Acquisition) {
-	if !p.insist(p.Timer(timing.Beyond(p.LivenessTimeout(p.scope(set)))), set...) {
-		p.abort("an acquire was not granted in time, but the lock may have been held")
+	if p.insist(p.Timer(timing.Beyond(p.LivenessTimeout(p.scope(set))+p.backOff(set))), set...) {
+		return
 	}
+	// Either the lock is stuck, or only these waiters are. A new client shows which.
+	if i := slices.IndexFunc(newcomers, func(role int) bool { return !some(open, p.of[role]) }); i >= 0 && !some(p.isNewcomer, set) {
+		if a := p.start(newcomers[i], blocking); a != nil {
+			p.awaitTakeover(append(slices.Clip(set), a)...)
+		}
+	}
+	p.abort("an acquire was not granted in time, but the lock may have been held")
 }
+
+// newcomers has the roles that no fault of a client hits, in the order in which they stand in for a new client.
+var newcomers = []int{observer, contender}
 
 // awaitTakeover waits until one acquire of the set is granted, but at most for p.Expiry. That is
 // enough time to get the lock from a holder that does not renew. Unlike awaitGrant, awaitTakeover
@@ -146,7 +157,7 @@ func (p *probeRunner) finish(set ...*executor.Acquisition) {
 		p.wait(p.Expiry, none(busy, set...))
 		return
 	}
-	p.await(timing.Beyond(p.CallLimit(p.scope(set))), none(busy, set...))
+	p.await(timing.Beyond(p.CallLimit(p.scope(set))+p.backOff(set)), none(busy, set...))
 	if some(busy, set) {
 		p.abort("a call did not return in time")
 	}

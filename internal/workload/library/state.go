@@ -202,6 +202,37 @@ func (p *probeRunner) polled(client int, since time.Duration) bool {
 	})
 }
 
+// backOff returns how long the waiters of the set may pause before their next attempt. Like the checker, it
+// goes by the requests that name the lock, if there are such.
+func (p *probeRunner) backOff(set []*executor.Acquisition) (pause time.Duration) {
+	for _, a := range filter(set, waiting) {
+		s := a.Status()
+		if s.Asked == 0 { // it has not begun yet
+			continue
+		}
+		sent := p.requests(s.Client, s.Asked)
+		if named := filter(sent, func(q wire.Request) bool { return strings.Contains(q.Text, s.Lock) }); len(named) > 0 {
+			sent = named
+		}
+		var attempts []time.Duration
+		for _, q := range sent {
+			attempts = append(attempts, q.Sent)
+		}
+		pause = max(pause, limits.BackOff(attempts))
+	}
+	return pause
+}
+
+// isNewcomer reports whether the acquire is still waiting, is not the victim's, and began after every holder
+// had released the lock.
+func (p *probeRunner) isNewcomer(a *executor.Acquisition) bool {
+	s := status(a)
+	return waiting(a) && s.Client != victim && !slices.ContainsFunc(p.ofRoles, func(b *executor.Acquisition) bool {
+		o := b.Status()
+		return o.Granted > 0 && (o.Released == 0 || o.Released > s.Asked)
+	})
+}
+
 // gap returns the longest expected time between two requests of a client that is renewing or
 // polling.
 func (p *probeRunner) gap() time.Duration {

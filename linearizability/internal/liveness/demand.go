@@ -101,6 +101,22 @@ func mayRetry(k *index.Call) bool {
 	return k.Returned() && !k.Succeeded() && k.Canceled == index.Never
 }
 
+// backsOffUntil returns until when the acquire k may have been pausing between two attempts, if the lock
+// became free at the given time. That pause ends with its next request, and its length must be in proportion
+// to the pauses that k has made before. So a waiter that has never polled gets no time.
+func backsOffUntil(p *timeline.Pass, k *index.Call, free time.Duration) time.Duration {
+	sent := p.RequestsOf(k)
+	n, _ := slices.BinarySearch(sent, free)
+	if n == 0 {
+		return free
+	}
+	until := sent[n-1] + limits.BackOff(sent[:n])
+	if n < len(sent) {
+		until = min(until, sent[n])
+	}
+	return max(free, until)
+}
+
 // deathsInQueue returns, by lock and in order, the times at which clients crashed during an acquire.
 // It returns nil unless the oracle has DeadWaiters, which means that the ticket of a crashed waiter
 // stays in the queue for a while. Only a stated bound needs these times, because the liveness timeout

@@ -4,6 +4,7 @@ package liveness
 // replica of an application must work, and a release must free the lock and wake a waiter.
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -24,8 +25,9 @@ var progressRules = []timeline.Rule{
 }
 
 // waiterGranted checks that a client which keeps asking is granted a lock that nobody holds, once
-// the faults have healed. A wait beyond the liveness timeout (p.LivenessTimeout) is a violation. If
-// the faults were only brief, a wait beyond the much shorter limit p.Unblock is a warning.
+// the faults have healed. A wait beyond the liveness timeout (p.LivenessTimeout) is a violation, unless
+// the waiter was backing off. After a release or brief faults, a wait beyond the much shorter limit
+// p.Unblock is a warning.
 //
 // The header of a random run may state a tighter limit for the time after its last fault; see
 // statedBound.
@@ -79,13 +81,61 @@ func checkStuck(p *timeline.Pass, d *demand, bound time.Duration) bool {
 		} else if p.Complete {
 			late, tooLong = p.Overdue(k.Client, wait, timeout)
 		}
-		if tooLong {
-			p.Report(stuckDuring(p, k, late), []int{d.first.Began, k.Began, p.LastGrant(k.Lock, late.To)},
-				"was not granted the lock within %s, though nobody held it%s", late.Text(), note)
-			return true
+		if !tooLong {
+			continue
 		}
+		s := stuckDuring(p, k, late)
+		events := []int{d.first.Began, k.Began, p.LastGrant(k.Lock, late.To)}
+		// Only a probe records the waiter's requests, and lets a new client ask.
+		if p.IsProbe() && s.Grade == verdict.GradeViolation {
+			if scope, _ := p.FaultScope(k.Client, late.To); p.Running(backsOffUntil(p, k, late.From), late.To) <= timeout(scope) {
+				p.Report(slowWaiter(k, late.To), events, "was backing off, and did not get the lock for %s, though nobody held it", late.Text())
+				continue
+			}
+			newcomer, stuck := askedAnew(p, d, free, late)
+			if !stuck {
+				s.Kind, s.Note = verdict.StuckWaiter, "nobody holds it: still waiting"
+			}
+			if newcomer != nil && newcomer.Client != k.Client {
+				events = append(events, newcomer.Began, newcomer.Ended)
+				outcome := "got it"
+				if stuck {
+					outcome = "did not get it either"
+				}
+				note += fmt.Sprintf("; c%d asked anew, and %s", newcomer.Client, outcome)
+			}
+		}
+		p.Report(s, events, "was not granted the lock within %s, though nobody held it%s", late.Text(), note)
+		return true
 	}
 	return false
+}
+
+// askedAnew tells a stuck lock from a stuck waiter, given a demand d that was overdue during "late".
+// The lock is stuck only if an acquire that began after the last hold, which ended at "free", could not
+// get it either. That may be an acquire of d itself, but the grant of a later one outweighs it.
+//
+// newcomer is the acquire that decides the question, or nil if nobody asked anew.
+func askedAnew(p *timeline.Pass, d *demand, free time.Duration, late index.Span) (newcomer *index.Call, stuck bool) {
+	for _, k := range p.Index.ByName[d.last.Lock].Acquires {
+		switch {
+		case k.From < free || k.From > late.To:
+		case k.Succeeded() && k.Client != d.last.Client && d.From <= k.From && k.To <= d.To && p.Running(k.From, k.To) <= p.Expiry:
+			return k, false
+		// An earlier refusal proves nothing, because the last holder's lease may not have expired yet.
+		case k.Finished > late.From+p.Expiry && (mayRetry(k) || k.Finished-k.From > p.Release):
+			newcomer = k
+		}
+	}
+	return newcomer, newcomer != nil
+}
+
+// slowWaiter returns the warning that the acquire k had left a free lock alone until the given time.
+func slowWaiter(k *index.Call, at time.Duration) verdict.Symptom {
+	return verdict.Symptom{
+		Kind: verdict.SlowWaiter, Grade: verdict.GradeWarning, Note: "nobody held it: slow to notice",
+		Lock: k.Lock, Client: k.Client, At: at,
+	}
 }
 
 // stuckDuring returns the symptom for the acquire k, whose client waited for too long during "late".
@@ -133,23 +183,37 @@ func passedAt(p *timeline.Pass, d *demand, bound time.Duration) (times []time.Du
 	return times
 }
 
-// checkBlocked reports a warning if the demand d waited for longer than p.Unblock after brief
-// faults, although nobody held the lock. The likely cause is a lease that the lock could have
-// removed from the store, but left to expire.
+// checkBlocked reports a warning if the demand d waited for longer than p.Unblock, although nobody held
+// the lock. After brief faults, the likely cause is a lease that the lock could have removed from the
+// store, but left to expire.
 func checkBlocked(p *timeline.Pass, d *demand) {
 	if !p.IsProbe() {
 		return // without a measured hand-off, a slow waiter looks the same as such a lease
 	}
-	released, since := releasedSince(p, d.last.Lock, d.To)
-	if from := max(d.From, since); released == despiteBriefFaults && p.Exceeds(from, d.To, p.Unblock) {
-		s := verdict.Symptom{
-			Kind: verdict.Blocked, Note: "had to wait, though nobody held it",
-			Lock: d.last.Lock, Client: d.last.Client, At: d.To,
-		}
-		s.Grade = verdict.GradeWarning
-		p.Report(s, []int{d.first.Began, d.last.Began, p.LastGrant(d.last.Lock, d.To)},
-			"waited for %s after a brief fault, though nobody held the lock", index.Text(d.To-from))
+	k := d.last
+	released, since := releasedSince(p, k.Lock, d.To)
+	from := max(d.From, since)
+	// releaseFrees judges the acquires that begin after a clean release.
+	handedOff := released == cleanly && k.From < since && k.Succeeded() && !reconnecting(p, k.Client, since)
+	if released != despiteBriefFaults && !handedOff || !p.Exceeds(from, d.To, p.Unblock) {
+		return
 	}
+	events := []int{d.first.Began, k.Began, p.LastGrant(k.Lock, d.To)}
+	if handedOff || p.Running(backsOffUntil(p, k, from), d.To) <= p.Release {
+		p.Report(slowWaiter(k, d.To), events, "waited for %s more, though nobody held the lock", index.Text(d.To-from))
+		return
+	}
+	s := verdict.Symptom{
+		Kind: verdict.Blocked, Grade: verdict.GradeWarning, Note: "had to wait, though nobody held it",
+		Lock: k.Lock, Client: k.Client, At: d.To,
+	}
+	p.Report(s, events, "waited for %s after a brief fault, though nobody held the lock", index.Text(d.To-from))
+}
+
+// reconnecting reports whether a fault has hit the client so recently that it may still lack a connection.
+func reconnecting(p *timeline.Pass, client int, at time.Duration) bool {
+	scope, healed := p.FaultScope(client, at)
+	return scope == limits.ThisClient && at < healed+limits.StartupTime
 }
 
 // workResumes checks that an application is never idle for longer than [limits.WorkLimit] while no
@@ -245,6 +309,36 @@ func releaseFrees(p *timeline.Pass) {
 				"was refused %s after the last holder had released the lock", index.Text(k.From-since))
 		}
 	}
+	if p.IsProbe() && len(p.Symptoms) == 0 {
+		checkWaitedOut(p)
+	}
+}
+
+// checkWaitedOut is the part of releaseFrees for an acquire that is not refused, but waits. If it begins after
+// a release and has no competitor, it should take about as long as the first acquire of the lock did. If it
+// takes much longer, it has probably waited for the released lease to expire, which is a warning.
+//
+// The limit must not follow from the measured hand-off, which includes that expiry if no release works.
+func checkWaitedOut(p *timeline.Pass) {
+	for _, l := range p.Index.Locks {
+		for i := 1; i < len(l.Grants); i++ {
+			first, previous, k := l.Grants[0].Acquire, l.Grants[i-1], l.Grants[i].Acquire
+			follows := previous.Release.Succeeded() && previous.Release.To <= k.From
+			if !follows || p.Running(k.From, k.To) <= limits.FreeAcquire(p.TTL, first.To-first.From) {
+				continue
+			}
+			released, since := releasedSince(p, l.Name, k.From)
+			disturbed := p.FaultDuring(k.From, k.To) || reconnecting(p, k.Client, k.From)
+			if released == cleanly && !disturbed && !hasCompetitor(p, k, since) {
+				s := verdict.Symptom{
+					Kind: verdict.NotFreed, Grade: verdict.GradeWarning, Note: "had to wait, though it was released",
+					Lock: l.Name, Client: k.Client, At: k.To,
+				}
+				p.Report(s, []int{previous.Release.Ended, k.Began, k.Ended},
+					"asked after the last holder had released the lock, and had to wait for %s", index.Text(k.To-k.From))
+			}
+		}
+	}
 }
 
 // quietBefore reports whether the given try of a random run follows a release so plainly that
@@ -304,14 +398,18 @@ func waiterWakes(p *timeline.Pass) {
 		waiter := p.Calls[i]
 		released, since := releasedSince(p, try.Lock, try.From)
 		since = max(since, waiter.From)
-		if released == cleanly && p.Exceeds(since, try.From, p.WakeUp) {
-			s := verdict.Symptom{
-				Kind: verdict.MissedRelease, Note: "the lock was free: still waiting",
-				Lock: try.Lock, Client: waiter.Client, At: try.To,
-			}
-			p.Report(s, []int{waiter.Began, try.Ended, p.LastGrant(try.Lock, try.From)},
-				"still waited %s after the lock was released; the usual hand-off takes %s",
-				index.Text(try.From-since), index.Text(p.Profile.HandOff.D()))
+		if released != cleanly || !p.Exceeds(since, try.From, p.WakeUp) {
+			continue
 		}
+		s := verdict.Symptom{
+			Kind: verdict.MissedRelease, Note: "the lock was free: still waiting",
+			Lock: try.Lock, Client: waiter.Client, At: try.To,
+		}
+		if backsOffUntil(p, waiter, since) >= try.From {
+			s = slowWaiter(waiter, try.To)
+		}
+		p.Report(s, []int{waiter.Began, try.Ended, p.LastGrant(try.Lock, try.From)},
+			"still waited %s after the lock was released; the usual hand-off takes %s",
+			index.Text(try.From-since), index.Text(p.Profile.HandOff.D()))
 	}
 }

@@ -279,6 +279,22 @@ func (t *Timeline) NextRequest(client int, at time.Duration) time.Duration {
 	return index.Never
 }
 
+// RequestsOf returns the times of the requests that the client sent during the call k. If some of them name
+// the lock of k, it leaves out the others, such as the heartbeats of a session.
+func (t *Timeline) RequestsOf(k *index.Call) []time.Duration {
+	var all, named []time.Duration
+	for _, q := range t.requests[k.Client][t.requestsUntil(k.Client, k.From-1):t.requestsUntil(k.Client, k.Finished)] {
+		all = append(all, q.Time())
+		if q.Lock == k.Lock {
+			named = append(named, q.Time())
+		}
+	}
+	if len(named) > 0 {
+		return named
+	}
+	return all
+}
+
 // requestsUntil returns how many requests the client had sent up to and including the given time.
 func (t *Timeline) requestsUntil(client int, at time.Duration) int {
 	return sort.Search(len(t.requests[client]), func(i int) bool { return t.requests[client][i].Time() > at })

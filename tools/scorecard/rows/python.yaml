@@ -119,7 +119,7 @@
   docs: https://walrus.readthedocs.io/en/latest/api.html#walrus.Lock
   bugs:
     - title: With a ttl under a second, a waiter sleeps on after the lock has expired
-      findings: [A.acquire+B.wait+A.crash/no-fault/stuck]
+      findings: [A.acquire+B.wait+A.crash/no-fault/stuck, A.acquire+B.wait+A.crash/no-fault/stuck-waiter]
       cause: >-
         `acquire` waits in `BLPOP` for `ttl // 1000` seconds, and Redis takes 0 to mean for ever. It takes a holder that
         does not release. The probes use a ttl of one second.
