@@ -183,6 +183,8 @@ func (lab *Lab) runLive(ctx context.Context, s RunSpec) error {
 	if disturbsServer {
 		// The fault will also break the connections of the idle clients, so they cannot be reused.
 		defer lab.StopIdle()
+		// To shut a server down and start it again can take a minute, for which an interrupt must not wait.
+		defer context.AfterFunc(ctx, lab.server.Abandon)()
 	}
 	err = st.play(ctx, s, &liveNames, func() { <-lab.startSlots })
 	return errors.Join(err, lab.putAway(st, s, err == nil && !st.abandoned.Load()))
@@ -259,16 +261,19 @@ func (lab *Lab) takeIdle(at Placement) *stage {
 	return nil
 }
 
-// open makes sure that lab.server suits s. If the open server was opened with other settings, open
-// closes it and opens a new one.
+// open makes sure that lab.server suits s. If the open server was opened with other settings, or
+// was abandoned, open closes it and opens a new one.
 func (lab *Lab) open(ctx context.Context, s RunSpec) (err error) {
 	lab.openMu.Lock()
 	defer lab.openMu.Unlock()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	key := labKey{backend: s.Scenario.Backend, realServer: s.Subject.RealServer, expiresKeys: s.Subject.BucketTTL}
 	if s.Subject.BucketTTL || !s.Subject.RealServer {
 		key.ttl = s.Scenario.TTL
 	}
-	if lab.server != nil && key == lab.openedFor {
+	if lab.server != nil && key == lab.openedFor && !lab.server.Abandoned() {
 		return nil
 	}
 	if err := lab.Close(); err != nil {

@@ -121,6 +121,9 @@ type Options struct {
 	// then traced, and runs more slowly. If the clock cannot be set on this host, Open still succeeds,
 	// and Faults.Clock returns an error.
 	ClockFaults bool
+	// Wanted, if set, ends when the server is of no more use. A fault then stops waiting for the server
+	// to shut down or to start, and may leave it down.
+	Wanted context.Context
 }
 
 // An Instance is an open backend, to which clients can connect. Connect is safe for concurrent use.

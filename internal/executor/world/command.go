@@ -26,7 +26,7 @@ import (
 //
 // Command starts the program once and asks it to describe its lock. Some questions cannot be
 // answered from that description. So the returned subject starts the program again to answer each
-// of these, and remembers the answer:
+// of these, unless ctx has ended, and remembers the answer:
 //
 //   - What does the lock promise with certain lease settings?
 //   - Can the program's wall clock be offset?
@@ -47,7 +47,7 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		defer mu.Unlock()
 		p, ok := known[s]
 		if !ok {
-			d, err := describeProgram(context.WithoutCancel(ctx), command, s, nil)
+			d, err := describeProgram(ctx, command, s, nil)
 			failed = cmp.Or(failed, err)
 			p = d.Promises
 			known[s] = p
@@ -64,7 +64,7 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 	s.Promises = promises
 	s.Program = &subjects.Program{Command: command, Can: first.Can, DescribeErr: describeErr}
 	s.Program.WallClockErr = sync.OnceValue(func() error {
-		return verifyClock(context.WithoutCancel(ctx), command, defaults)
+		return verifyClock(ctx, command, defaults)
 	})
 	return s, nil
 }

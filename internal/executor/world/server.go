@@ -32,6 +32,9 @@ type Server struct {
 	// process outlives a world and may go on connecting to that world's proxies, so the proxies stay
 	// open until the process has ended.
 	closing sync.WaitGroup
+	// wanted is backend.Options.Wanted, and abandon ends it.
+	wanted  context.Context
+	abandon context.CancelFunc
 }
 
 // ErrOpen is wrapped by the error of [OpenServer] if the backend could not be opened, for example
@@ -70,6 +73,8 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 		o.Expiry = s.TTL.D()
 	}
 	server := &Server{kind: k, namespace: o.Namespace, secrets: redact.FromProcess()}
+	server.wanted, server.abandon = context.WithCancel(context.Background())
+	o.Wanted = server.wanted
 	if server.instance, err = k.Open(ctx, o); err != nil {
 		return nil, server.MaskError(fmt.Errorf("%w %s: %w", ErrOpen, s.Backend, err))
 	}
@@ -80,6 +85,13 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	}
 	return server, nil
 }
+
+// Abandon makes the faults of the server stop waiting for it to shut down or to start. The server may stay
+// down, so all that remains is to close it. Abandon may be called on any goroutine.
+func (s *Server) Abandon() { s.abandon() }
+
+// Abandoned reports whether Abandon has been called.
+func (s *Server) Abandoned() bool { return s.wanted.Err() != nil }
 
 // MaskError returns an error like err whose message hides the secrets of this process and of the
 // server.

@@ -48,6 +48,9 @@ func startChild(cmd *exec.Cmd, clock *faketime.Clock) (*childProcess, error) {
 
 // runChild runs cmd until it exits or ctx is done. If it fails, the error has its last output.
 func runChild(ctx context.Context, cmd *exec.Cmd) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	c, err := startChild(cmd, nil)
 	if err != nil {
 		return err
@@ -71,16 +74,17 @@ func (c *childProcess) stop() {
 	<-c.done
 }
 
-// quit sends a signal for a graceful shutdown and waits for the process to exit. It kills the
-// process after timeout.
-func (c *childProcess) quit(signal os.Signal, timeout time.Duration) {
+// quit sends a signal that asks the process to exit, and reports whether it did so before ctx ended or
+// processStopTimeout passed.
+func (c *childProcess) quit(ctx context.Context, signal os.Signal) bool {
 	_ = c.cmd.Process.Signal(signal) // it may have exited already
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
+	ctx, cancel := context.WithTimeout(ctx, processStopTimeout)
+	defer cancel()
 	select {
 	case <-c.done:
-	case <-timer.C:
-		c.stop()
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 

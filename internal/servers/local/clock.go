@@ -33,7 +33,7 @@ func (p *Process) FakeClock(ctx context.Context) error {
 // restartWith restarts the server with the given clock, or with the host's if it is nil.
 func (p *Process) restartWith(ctx context.Context, clock *faketime.Clock) error {
 	p.mu.Lock()
-	p.shutdown()
+	p.shutdown(ctx)
 	p.clock = clock
 	p.mu.Unlock()
 	return p.Start(ctx)

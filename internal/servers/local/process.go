@@ -51,7 +51,7 @@ type Process struct {
 	// create creates a namespace. It is nil if clients need none.
 	create func(ctx context.Context, address, namespace string) error
 	quit   os.Signal // requests a graceful shutdown
-	// abort ends the server without saving its data, for Stop. It is nil if quit is as quick.
+	// abort ends the server without saving its data. It is nil if quit is as quick.
 	abort os.Signal
 	// now asks the server at address for its wall clock. It is nil if the server cannot tell.
 	now func(ctx context.Context, address string) (time.Time, error)
@@ -123,6 +123,8 @@ func (p *Process) Start(ctx context.Context) error {
 		return p.portErr
 	case p.local != nil:
 		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
 	case p.needs != nil:
 		if err := p.needs.Start(ctx); err != nil {
 			return err
@@ -180,7 +182,7 @@ func (p *Process) launch(ctx context.Context, port int) error {
 		case <-tick.C:
 		case <-local.done:
 		case <-ctx.Done():
-			local.quit(p.quit, processStopTimeout)
+			p.end(local) // a server that is still starting may not act on p.quit
 			return fmt.Errorf("%w%s", err, local.out.Quote("server"))
 		}
 	}
@@ -188,19 +190,29 @@ func (p *Process) launch(ctx context.Context, port int) error {
 
 // Shutdown stops the server gracefully and keeps its port and data for Start. Clients see
 // their connections close. It does nothing if the server is not running.
-func (p *Process) Shutdown() error {
+func (p *Process) Shutdown() error { return p.ShutdownContext(context.Background()) }
+
+// ShutdownContext is like Shutdown, but once ctx has ended, it does not let the server save its data.
+func (p *Process) ShutdownContext(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.shutdown()
+	p.shutdown(ctx)
 	return nil
 }
 
-// shutdown is called with p.mu held.
-func (p *Process) shutdown() {
-	if p.local != nil {
-		p.local.quit(p.quit, processStopTimeout)
-		p.local = nil
+// end stops the server c as quickly as it can be stopped without leaving anything behind.
+func (p *Process) end(c *childProcess) {
+	if !c.quit(context.Background(), cmp.Or(p.abort, p.quit)) {
+		c.stop()
 	}
+}
+
+// shutdown is called with p.mu held.
+func (p *Process) shutdown(ctx context.Context) {
+	if p.local != nil && !p.local.quit(ctx, p.quit) {
+		p.end(p.local)
+	}
+	p.local = nil
 	if p.needs != nil {
 		p.needs.Kill()
 	}
@@ -221,10 +233,10 @@ func (p *Process) Kill() {
 func (p *Process) Stop() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.abort != nil {
-		p.quit = p.abort
+	if p.local != nil {
+		p.end(p.local)
+		p.local = nil
 	}
-	p.shutdown()
 	p.stopped = true
 	for _, socket := range p.sockets {
 		_ = os.Remove(socket) // not every release creates it

@@ -2,6 +2,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -87,7 +88,11 @@ func Faults(ctx context.Context, o backend.Options, p *local.Process) (backend.F
 	if p == nil {
 		return backend.Faults{}, nil
 	}
-	faults := backend.Faults{Stop: p.Shutdown, Start: func() error { return p.Start(context.Background()) }}
+	wanted := cmp.Or(o.Wanted, context.Background())
+	faults := backend.Faults{
+		Stop:  func() error { return p.ShutdownContext(wanted) },
+		Start: func() error { return p.Start(wanted) },
+	}
 	if !o.ClockFaults {
 		return faults, nil
 	}
@@ -96,7 +101,7 @@ func Faults(ctx context.Context, o backend.Options, p *local.Process) (backend.F
 		faults.Clock = func(time.Duration) error { return err }
 		return faults, nil
 	}
-	faults.Clock = func(offset time.Duration) error { return p.SetClock(context.Background(), offset) }
+	faults.Clock = func(offset time.Duration) error { return p.SetClock(wanted, offset) }
 	return faults, err
 }
 
