@@ -15,8 +15,9 @@
 //   - A failure is one symptom (see package workload) of one probe. The workload gives each failure a
 //     name, its mechanism.
 //   - A bug is a failure that is a violation, and that no declaration of the lock would allow.
-//   - To shrink a failure is to find a simpler probe with the same failure. A group is the failures
-//     that shrink to the same probe, and is reported as one finding.
+//   - To shrink a failure is to find a simpler probe with the same failure. A part of a probe leaves
+//     out one of its faults or calls. A group is the failures that shrink to the same probe, or arose at
+//     the same request, and is reported as one finding.
 //
 // Begin reading at [Run], and at the type engine. schedule.go and entry.go decide which probes run
 // and how often, queue.go and package limiter when they start, failure.go when a symptom counts,

@@ -145,9 +145,9 @@ type tally struct {
 	groups []*group
 	// outdated is set if a failure has come, gone or had another run since the groups were formed.
 	outdated bool
-	// parts has, for a probe with a bug, the simpler probes to which that bug may shrink, and which had
+	// parts has, for a bug, the simpler probes to which it may shrink, and which had
 	// not run when it was found.
-	parts map[*entry][]*entry
+	parts map[*failure][]*entry
 	// hurried has the failures for which the simpler probes were moved to the front of the queue.
 	hurried map[*failure]bool
 	// shown has the findings that were passed to Config.Found.
@@ -170,7 +170,7 @@ func newEngine(w workload.Workload, subject subjects.Subject, s scenario.Scenari
 		Config:    c,
 		Facts:     workload.Facts{Placement: executor.Reused, Unsupported: map[string]string{}},
 		catalog:   newCatalog(),
-		tally:     tally{parts: map[*entry][]*entry{}, hurried: map[*failure]bool{}},
+		tally:     tally{parts: map[*failure][]*entry{}, hurried: map[*failure]bool{}},
 		subject:   subject,
 		scenario:  s,
 		workload:  w,

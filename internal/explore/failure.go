@@ -29,6 +29,10 @@ type failure struct {
 	blamed script.Probe
 	// mechanism is the name that the workload has given to the failure.
 	mechanism workload.Mechanism
+	// origin says at which requests the failure may have arisen, and names the parts of its probe.
+	origin workload.Origin
+	// severalFaults is set if more than one fault came before the symptom.
+	severalFaults bool
 	// features are the unusual calls that preceded the symptom; see featuresOf.
 	features []string
 }
@@ -46,12 +50,14 @@ type sighting struct {
 func newFailure(x *entry, r *executor.Result, s verdict.Symptom) *failure {
 	sighted, earliest := workload.FirstSighting(r, s)
 	return &failure{
-		entry:     x,
-		first:     len(x.runs),
-		symptom:   s,
-		blamed:    *sighted.Scenario.Probe,
-		mechanism: namerOf(r).Name(sighted, earliest),
-		features:  featuresOf(sighted, earliest),
+		entry:         x,
+		first:         len(x.runs),
+		symptom:       s,
+		blamed:        *sighted.Scenario.Probe,
+		mechanism:     namerOf(r).Name(sighted, earliest),
+		origin:        namerOf(r).Trace(sighted, earliest),
+		severalFaults: len(workload.OtherFaults(sighted, earliest)) > 0,
+		features:      featuresOf(sighted, earliest),
 	}
 }
 
@@ -151,6 +157,9 @@ func (f *failure) needsRepetition() bool {
 
 // rare reports whether f has not recurred, although its probe was repeated as often as allowed.
 func (f *failure) rare() bool { return !recurs(f.sightings) && f.usedUp() }
+
+// fluke reports whether f is probably due to an unrecorded stall: one could explain it, and it is rare.
+func (f *failure) fluke() bool { return f.rare() && !f.confirmsItself() }
 
 // Needs returns the end of a sentence about a symptom that did not recur in new processes. earlier
 // names the probes that the victim's process had served before it showed the symptom, which may have

@@ -54,12 +54,7 @@ func (e *engine) groupFailures(exact []string, covered []*failure) (groups []*gr
 		g.ids = []string{id}
 		g.accepted = e.grave(g.symptom) && (slices.Contains(exact, id) || slices.Contains(covered, g.failure))
 	}
-	// A group is merged only into an earlier one. So put the groups last whose failure did not recur.
-	// A finding is then named after a failure that can be reproduced, if it has one. Apart from that,
-	// put a failure first if it came before any fault, whichever probe showed it.
-	place := func(g *group) []int { return []int{rank(g.rare()), rank(g.blamed.HasFault())} }
-	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(place(a), place(b)) })
-	groups = shrink(groups, (*failure).simplifiesTo)
+	groups = e.merge(groups)
 	e.confirm(groups)
 	for _, g := range groups {
 		examined = append(examined, g.failure)
@@ -110,8 +105,8 @@ func mayBeSideEffect(s verdict.Symptom) bool {
 	return !showsOverlap(s) && s.Kind != verdict.RanTwice && s.Kind != verdict.TakesNoTasks
 }
 
-// accompanies reports whether g never shows without graver. If both have shrunk to the same probe,
-// only that probe is considered.
+// accompanies reports whether g never shows without graver. A probe does not count if it only adds to a
+// simpler one of g.
 //
 // A short lease is measured with a holder that has crashed. If the holder lives, the same bug shows
 // as two holders without any fault. So a short lease accompanies those, although in other probes.
@@ -130,13 +125,13 @@ func (g *group) accompanies(graver *group) bool {
 		return !beside && (isLiveness(f.run(), f.symptom) || !graver.spoils(f.entry))
 	}
 	plainOverlap := graver.symptom.Kind == verdict.TwoHolders && !graver.blamed.HasFault() && g.hasCallsOf(graver.failure)
-	switch {
-	case g.symptom.Kind == verdict.ShortLease && plainOverlap:
+	if g.symptom.Kind == verdict.ShortLease && plainOverlap {
 		return true
-	case g.entry == graver.entry:
-		return !showedAlone(g.failure)
 	}
-	return !slices.ContainsFunc(g.members, showedAlone)
+	return !slices.ContainsFunc(g.members, func(f *failure) bool {
+		adds := func(m *failure) bool { return f.hasPart(m) || m.entry != f.entry && f.entry.contains(m.entry) }
+		return showedAlone(f) && !slices.ContainsFunc(g.members, adds)
+	})
 }
 
 // id returns the ID of a finding whose simplest failure is f. The ID begins with the kind of the
@@ -168,6 +163,9 @@ func (e *engine) id(f *failure) string {
 // describeGroup returns the finding of g.
 func (e *engine) describeGroup(g *group) finding.Finding {
 	f := describeSymptom(g.run(), g.symptom)
+	if e.causeInDoubt(g.failure) {
+		blameNothing(&f)
+	}
 	f.Kind = g.mechanism.Kind()
 	f.ID = g.ids[0]
 	// A bare ID may belong to a member that has no ID of its own in this run. List that ID too, because
@@ -217,6 +215,12 @@ func describeSymptom(r *executor.Result, s verdict.Symptom) finding.Finding {
 	return f
 }
 
+// blameNothing leaves f a title that names only its symptom, and no advice.
+func blameNothing(f *finding.Finding) {
+	f.Title = f.Symptom.Kind.Describe().Title
+	f.Advice = ""
+}
+
 // Findings returns a finding for each decided symptom of one probe run, described as in the summary
 // of Run. The findings have no IDs, because an ID depends on the other probes.
 func Findings(r *executor.Result) (all []finding.Finding) {
@@ -250,6 +254,9 @@ func (e *engine) summarize() *Summary {
 	s := &Summary{Scenario: e.scenario, Library: e.subject.Name, Interrupted: e.interrupted}
 	if e.subject.Source == e.subject.Name {
 		s.Library = cmp.Or(e.subject.Summary, e.subject.Name) // a program describes itself
+	}
+	if e.interrupted || e.outOfBudget {
+		e.keepShown()
 	}
 	unrun := 0
 	for _, x := range e.selected() {

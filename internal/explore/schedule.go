@@ -296,13 +296,12 @@ func (e *engine) examine(f *failure) {
 		e.enqueue(x)
 		defer e.queue.hurry(x.job) // last, so that the repetition runs first
 	}
-	if _, known := e.parts[x]; known || !f.isBug() {
+	if _, known := e.parts[f]; known || !f.isBug() {
 		return
 	}
-	e.parts[x] = filter(e.entries, func(part *entry) bool {
-		return len(part.runs) == 0 && part.simplerThan(x) && x.contains(part)
-	})
-	for _, part := range e.parts[x] {
+	simpler := filter(e.entries, func(part *entry) bool { return part.simplerThan(x) && x.contains(part) })
+	e.parts[f] = filter(append(simpler, e.partsOf(f)...), func(part *entry) bool { return !part.Ran() })
+	for _, part := range e.parts[f] {
 		e.enqueue(part)
 		e.queue.hurry(part.job)
 	}
@@ -330,7 +329,7 @@ func (e *engine) isSettled(g *group) bool {
 			regroups := len(e.AcceptedFindings) > 0 && len(x.failures) > 0
 			return x.job != nil && (x.simplerThan(g.entry) || regroups)
 		}
-		return x.Pending() && (x.precedes(g.entry) || slices.Contains(e.parts[g.entry], x))
+		return x.Pending() && (x.precedes(g.entry) || slices.Contains(e.parts[g.failure], x))
 	})
 }
 

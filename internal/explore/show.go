@@ -70,6 +70,9 @@ func (e *engine) showSample(s sample) {
 		likely := certain || workload.Harms(symptom) || s.leavesLockTaken(symptom) || s.lacksSuccessor(symptom)
 		if symptom.Violates() && likely && e.isFirstSight(s.Result, symptom) {
 			f := describeSymptom(s.Result, symptom)
+			if sighted, first := workload.FirstSighting(s.Result, symptom); len(workload.OtherFaults(sighted, first)) > 0 {
+				blameNothing(&f) // no part of the probe has run yet
+			}
 			f.Unconfirmed = true
 			e.show(f, nil)
 			e.count()
@@ -169,15 +172,41 @@ func (e *engine) followUp(s *announcement, ended bool) {
 
 // whyNoViolation says why the symptom of s belongs to no finding. x is the entry of its probe, or nil.
 func whyNoViolation(s *announcement, x *entry) string {
-	for _, now := range s.run.Verdict.Symptoms {
-		if now.Property == s.symptom.Property && now.Grade != verdict.GradeViolation && s.id == "" {
-			return "with what has been measured since, it is only a " + now.Grade.String()
-		}
+	if grade, ok := s.regraded(); ok {
+		return "with what has been measured since, it is only a " + grade.String()
 	}
 	if x == nil || !x.Ran() {
 		return "it may be due to a wait that was guessed, and its probe was not run again"
 	}
 	return "with what has been measured since, its probe does not show it"
+}
+
+// regraded returns the milder grade that the measured profile has given to the symptom of s, if any.
+func (s *announcement) regraded() (grade verdict.Grade, ok bool) {
+	for _, now := range s.run.Verdict.Symptoms {
+		if now.Property == s.symptom.Property && now.Grade != verdict.GradeViolation && s.id == "" {
+			return now.Grade, true
+		}
+	}
+	return grade, false
+}
+
+// keepShown turns what was shown into unconfirmed failures, if the run has been cut short before anything
+// could confirm or refute it.
+func (e *engine) keepShown() {
+	e.groups, _ = e.regroup()
+	for _, s := range e.shown {
+		x := e.named[s.run.Scenario.Probe.Name()]
+		_, milder := s.regraded()
+		if s.status == withdrawn || e.groupOf(s) != nil || milder || x != nil && x.Decided() {
+			continue
+		}
+		s.run.Verdict.Symptoms = []verdict.Symptom{s.symptom}
+		s.run.Outcome.Status = executor.ProbeViolation
+		kept := sample{run: e.newRun(s.run, e.ended), preview: true}
+		kept.assumed = true
+		e.addRun(e.entryOfSample(kept), kept.run)
+	}
 }
 
 // withdraw tells the user that s does not count, and why, both at once and in the summary.

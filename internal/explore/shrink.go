@@ -2,6 +2,9 @@ package explore
 
 // This file shrinks failures. Shrinking plays no probes of its own, because the plan already has the
 // simpler variants of each probe. It only looks for a simpler probe with the same failure.
+//
+// Two failures are one finding only if they have the same symptom, and either the probe of one is a
+// part of the other's, or both arose at the same request; see workload.Origin.
 
 import (
 	"slices"
@@ -37,24 +40,66 @@ func (g *group) absorb(other *group) {
 	g.ids = append(g.ids, other.ids...)
 }
 
-// shrink merges each group into the first earlier group that it shrinks to, and returns the groups
-// that remain. So the caller puts first the groups that should remain, normally the simplest. A
+// A rule reports whether a failure belongs to the group "to".
+type rule func(f *failure, to *group) bool
+
+// shrink merges each group into the first earlier group that it belongs to, by the first rule that finds
+// one, and returns the groups that remain. So the caller puts first the groups that should remain. A
 // failure that the baseline lacks never shrinks to one that the baseline has, nor the other way round.
 //
 // Failures are shrunk twice. Each group that remains by the cautious rule dropsTo gets an ID. Each
-// group that then remains by the bolder rule simplifiesTo is a finding, and keeps the IDs of all
-// groups in it. So a guess that two failures have the same cause shortens the report, but never
-// makes an exact line of a baseline accept a failure that it does not list.
-func shrink(groups []*group, shrinksTo func(*failure, *group) bool) (remaining []*group) {
+// group that then remains in the function merge is a finding, and keeps the IDs of all groups in it.
+// So an exact line of a baseline never accepts a failure that it does not list.
+func shrink(groups []*group, rules ...rule) (remaining []*group) {
+next:
 	for _, g := range groups {
-		i := slices.IndexFunc(remaining, func(to *group) bool { return g.accepted == to.accepted && shrinksTo(g.failure, to) })
-		if i < 0 {
-			remaining = append(remaining, g)
-		} else {
-			remaining[i].absorb(g)
+		for _, belongs := range rules {
+			if i := slices.IndexFunc(remaining, func(to *group) bool { return g.accepted == to.accepted && belongs(g.failure, to) }); i >= 0 {
+				remaining[i].absorb(g)
+				continue next
+			}
 		}
+		remaining = append(remaining, g)
 	}
 	return remaining
+}
+
+// merge returns a group for each bug, given groups that are sorted by their size.
+//
+// The first failure of a bug names it. That is one without a fault if there is any, however rare. Else it is
+// one that needs all of its faults, can be reproduced, and leaves the least doubt about the request. A
+// fault that hits many requests thus never joins two bugs into one.
+func (e *engine) merge(groups []*group) []*group {
+	place := map[*group][]int{}
+	for _, g := range groups {
+		reducible := slices.ContainsFunc(e.partsOf(g.failure), func(x *entry) bool { return x.shows(g.symptom) })
+		place[g] = []int{rank(g.fluke()), rank(g.blamed.HasFault()), rank(reducible), rank(g.rare()), len(g.origin.Requests)}
+	}
+	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(place[a], place[b]) })
+	return shrink(groups, (*failure).showsInPart, (*failure).showsWithoutFault, (*failure).sharesRequest, (*failure).followsFrom)
+}
+
+// partsOf returns the planned probes that leave out some of what came before f.
+func (e *engine) partsOf(f *failure) (parts []*entry) {
+	for _, name := range f.origin.Parts {
+		if x := e.named[name]; x != nil && name != f.blamed.Name() {
+			parts = append(parts, x)
+		}
+	}
+	return parts
+}
+
+// shows reports whether x has a failure with the symptom s that is no fluke.
+func (x *entry) shows(s verdict.Symptom) bool {
+	return slices.ContainsFunc(x.failures, func(f *failure) bool { return sameSymptom(f.symptom, s) && !f.fluke() })
+}
+
+// causeInDoubt reports whether several faults came before the bug f, and it has not been seen that f goes
+// away without each of them.
+func (e *engine) causeInDoubt(f *failure) bool {
+	return f.isBug() && f.severalFaults && slices.ContainsFunc(e.partsOf(f), func(x *entry) bool {
+		return !x.skipped && (!x.Decided() || x.shows(f.symptom))
+	})
 }
 
 // contains reports whether part is what remains of the probe x without some of its calls, or without
@@ -85,7 +130,7 @@ func (f *failure) dropsTo(to *group) bool {
 	case !sameSymptom(f.symptom, to.symptom):
 		return false
 	case f.mechanism == to.mechanism:
-		perProbe := f.isBug() && namerOf(f.run()).Grouping().IDPerProbe
+		perProbe := f.isBug() && namerOf(f.run()).IDPerProbe()
 		return !perProbe || f.blamed.Name() == to.blamed.Name()
 	case !f.isBug() || f.mechanism.Call == workload.LockCall:
 		// The name of such a failure does not depend on its probe, so another name is another problem.
@@ -105,32 +150,34 @@ func (f *failure) dropsTo(to *group) bool {
 	})
 }
 
-// simplifiesTo reports whether the violation f probably has the same cause as the simpler group to.
-// That is so if to has a simpler fault or reaction in the same call, or if it has no fault and makes
-// only calls that f makes too. The workload's Grouping has the last word on the details.
-func (f *failure) simplifiesTo(to *group) bool {
-	rules := namerOf(f.run()).Grouping()
-	switch {
-	case f.symptom.Violates() && f.mechanism.Undeclared():
-		return f.followsFrom(to)
-	case !f.isBug() || !sameSymptom(f.symptom, to.symptom):
-		return false
-	case f.mechanism == to.mechanism:
-		return true
-	case f.rare():
-		// A failure that did not recur is probably a race, which may show in any probe. Its probe then
-		// does not tell which call is to blame, so the failure joins any finding with its symptom.
-		return true
-	case rules.ByMechanismAlone:
-		return rules.SameCause(f.mechanism, to.mechanism)
-	case to.mechanism.Trigger == workload.NoFault:
-		return f.hasCallsOf(to.failure) && !f.tooEarlyFor(to)
-	case f.entry.probe.IsFollowUp() && rules.SameCause(f.atFirstFault(), to.atFirstFault()):
-		return true
-	case to.entry.probe.IsFollowUp():
+// isLike reports whether f is a bug with the symptom of the group "to".
+func (f *failure) isLike(to *group) bool { return f.isBug() && sameSymptom(f.symptom, to.symptom) }
+
+// showsInPart reports whether a part of the probe of f has the same symptom, and belongs to "to".
+func (f *failure) showsInPart(to *group) bool {
+	return f.isLike(to) && slices.ContainsFunc(to.members, f.hasPart)
+}
+
+// hasPart reports whether the probe of other is a part of the probe of f.
+func (f *failure) hasPart(other *failure) bool {
+	return other.entry != f.entry && slices.Contains(f.origin.Parts, other.entry.probe.Name())
+}
+
+// showsWithoutFault reports whether "to" has the symptom of f without a fault, and without calls that f
+// lacks. The calls do not matter if f is rare, because a race may show in any probe.
+func (f *failure) showsWithoutFault(to *group) bool {
+	if !f.isLike(to) || to.blamed.HasFault() {
 		return false
 	}
-	return rules.SameCause(f.mechanism, to.mechanism) || to.entry.probe.HasFault() && f.entry.contains(to.entry)
+	plain := func(m *failure) bool { return !m.blamed.HasFault() && f.hasCallsOf(m) }
+	return f.rare() || slices.ContainsFunc(to.members, plain) && !f.tooEarlyFor(to)
+}
+
+// sharesRequest reports whether f and "to" have the same symptom at the same request. A fluke says
+// nothing about a request, so it matches any.
+func (f *failure) sharesRequest(to *group) bool {
+	shared := func(request string) bool { return slices.Contains(to.origin.Requests, request) }
+	return f.isLike(to) && (f.fluke() || slices.ContainsFunc(f.origin.Requests, shared))
 }
 
 // hasCallsOf reports whether the probe of f has the script of other, or makes all of the unusual calls
@@ -148,20 +195,10 @@ func (f *failure) hasCallsOf(other *failure) bool {
 // thread of c0 is granted the lock after 150ms, that does not show that the threads share the lock.
 func (f *failure) followsFrom(to *group) bool {
 	twoHolders := f.symptom.Kind == verdict.TwoHolders && to.symptom.Kind == verdict.TwoHolders
-	return twoHolders && to.isBug() && slices.ContainsFunc(to.members, func(m *failure) bool {
+	undeclared := f.symptom.Violates() && f.mechanism.Undeclared()
+	return twoHolders && undeclared && to.isBug() && slices.ContainsFunc(to.members, func(m *failure) bool {
 		return !m.blamed.HasFault() && f.hasCallsOf(m) && m.sinceGrant() < f.sinceGrant()
 	})
-}
-
-// atFirstFault returns the mechanism of f. If the probe of f is a follow-up, the result blames the
-// call in which the first fault began. The follow-up's later calls or second fault may only reveal
-// what the first fault has left behind.
-func (f *failure) atFirstFault() workload.Mechanism {
-	m := f.mechanism
-	if p := f.entry.probe; p.IsFollowUp() {
-		m.Call = string(p.FindStep().Call)
-	}
-	return m
 }
 
 // tooEarlyFor reports whether f shows two holders so soon after a grant that the group "to" cannot

@@ -100,12 +100,6 @@ func (m Mechanism) Undeclared() bool { return m.Declare != history.Contract{} }
 // General reports whether m blames the lock as a whole, and no particular call or kind of fault.
 func (m Mechanism) General() bool { return m.Call == LockCall && m.Trigger == AnyFault }
 
-// SameCall reports whether the two mechanisms blame the same call. It also returns true if either of
-// them is General, and so blames no particular call.
-func (m Mechanism) SameCall(other Mechanism) bool {
-	return m.General() || other.General() || m.Call == other.Call
-}
-
 // ByContract returns the mechanism of the symptom s of the run r, if s follows from what kind of
 // lock the subject is, and not from a bug in one call. There are three such cases:
 //
@@ -153,27 +147,4 @@ func undeclaredTrigger(c history.Contract) Trigger {
 // that fault begins. If p has no fault, it blames p's script.
 func ByFault(p script.Probe, s verdict.Symptom) Mechanism {
 	return Mechanism{Call: cmp.Or(p.Point.Step, p.Script), Trigger: TriggerOf(p.Fault, p.Reaction), Symptom: s.Kind}
-}
-
-// Grouping says how a workload's failures are grouped into findings. Its rules apply only to bugs.
-// Here "bug" means a violation that the subject could not avoid by declaring another contract.
-type Grouping struct {
-	// IDPerProbe gives a bug an ID for each probe that shows it, and an exact line of a baseline lists them all.
-	// Without it, the ID of the simplest probe stands for all probes that show the same mechanism.
-	// The report has one finding either way.
-	//
-	// Set IDPerProbe if Lockproof cannot see the subject's calls, as in an application. Two different
-	// bugs may then have the same mechanism, and differ only in the fault that provokes them. If they
-	// shared an ID, a baseline that accepts one would hide the other.
-	IDPerProbe bool
-	// SameCause reports whether two bugs with the same symptom probably have the same cause. Its two
-	// parameters are the mechanisms of the bugs, and the second belongs to the bug with the simpler
-	// probe. If the result is true, the report lists the first bug under the finding of the second.
-	// An exact line of a baseline must still list both bugs. SameCause must not be nil.
-	SameCause func(m, simpler Mechanism) bool
-	// ByMechanismAlone makes package explore compare two bugs only with SameCause. If it is false,
-	// package explore also compares their probes. For example, if one probe shows a bug without any
-	// fault, and a second probe shows the same symptom with the same calls and a fault, then the second
-	// bug is listed under the first. See failure.simplifiesTo in that package.
-	ByMechanismAlone bool
 }

@@ -72,7 +72,7 @@ type Workload interface {
 // A Namer is the part of a Workload that names failures. A failure is one symptom of one probe, and
 // a finding is a group of failures that are considered to be the same problem.
 //
-// Name and Title are given the results of [FirstSighting], in which the probe has no fault that
+// Its methods are given the results of [FirstSighting], in which the probe has no fault that
 // came after the symptom. So they may blame any fault of r's probe.
 type Namer interface {
 	// Name returns the mechanism of the symptom s of the run r.
@@ -80,8 +80,15 @@ type Namer interface {
 	// Title returns the title of a finding. The run r is the simplest one that shows the finding, and s
 	// is its symptom.
 	Title(r *executor.Result, s verdict.Symptom) string
-	// Grouping returns the rules by which the workload's failures are grouped into findings.
-	Grouping() Grouping
+	// Trace returns the origin of the symptom s of the run r, which decides the finding that it belongs to.
+	Trace(r *executor.Result, s verdict.Symptom) Origin
+	// IDPerProbe reports whether a bug gets an ID for each probe that shows it, so that an exact line of a
+	// baseline lists them all. Otherwise the ID of the simplest probe stands for all probes that show the
+	// same mechanism. The report has the same findings either way.
+	//
+	// It should be true if Lockproof cannot see the subject's calls, as in an application. Two bugs may
+	// then have the same mechanism, and a baseline that accepts one must not hide the other.
+	IDPerProbe() bool
 }
 
 // Defaults implements the methods of a Workload for which there is a reasonable default. It is
@@ -109,10 +116,14 @@ func (Defaults) Name(r *executor.Result, s verdict.Symptom) Mechanism {
 // Title returns the general title for the kind of the symptom.
 func (Defaults) Title(_ *executor.Result, s verdict.Symptom) string { return s.Kind.Describe().Title }
 
-// Grouping returns the default rule for grouping failures into findings: two violations with the same
-// kind of symptom are one problem if their mechanisms blame the same call, such as the release. A
-// mechanism that blames the lock as a whole matches any call; see Mechanism.SameCall.
-func (Defaults) Grouping() Grouping { return Grouping{SameCause: Mechanism.SameCall} }
+// Trace lets the step in which the fault began stand for the request.
+func (Defaults) Trace(r *executor.Result, s verdict.Symptom) Origin {
+	p := *r.Scenario.Probe
+	return Origin{Requests: []string{ByFault(p, s).Call}, Parts: WithoutAdditions(p)}
+}
+
+// IDPerProbe returns false.
+func (Defaults) IDPerProbe() bool { return false }
 
 // A PlayFunc plays the probe s.Probe of a subject, and returns the result, as Player.Play does. The
 // list of backends includes the one that s names, unless s runs in the simulator.

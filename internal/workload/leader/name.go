@@ -4,6 +4,7 @@ package leader
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
@@ -56,36 +57,72 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		m.Trigger = workload.CanceledCall
 	case f.Impact() == fault.Pauses:
 		m.Trigger = pausedTrigger
-	case p.Reaction == cutOff:
-		// Whichever reply was late, the victim is then a leader that cannot renew. A leader that never
-		// stops fails all of these probes, and must get only one finding.
-		m.Call = Leader
-	case p.Reaction == slowLeader:
-		// Whichever clock was wrong, the harm may come from the leader's slow network alone.
-		m.Call = Leader
-	case f.Target == fault.Store:
-		// A fault of the server hits the leader too, and mostly shows the same bugs as a partition of the
-		// leader. So blame the step Leader, which lets Grouping list both under one finding.
+	case p.Reaction == cutOff, p.Reaction == slowLeader, f.Target == fault.Store:
+		// In whichever step the fault began, these probes disturb the leader too.
 		m.Call = Leader
 	}
 	return m
 }
 
-// Grouping says when two failures with the same symptom are listed under one finding. As a rule, they
-// are if both blame the same step, or if one of them blames the lock as a whole. The failure with the
-// simpler probe gets the finding, and the other failure is listed under it.
-func (Workload) Grouping() workload.Grouping {
-	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
-		if simpler.Trigger == orphanedTrigger && !m.General() {
-			// A user whose containers kill a replica's children may dismiss an "orphaned" finding. If a
-			// bug that a partition shows, for example, were listed under that finding, the user would
-			// overlook it. So list m there only if m is "orphaned" too. The exception is an m that blames
-			// the lock as a whole (General), which may be listed under any finding.
-			return m.Trigger == orphanedTrigger
+// The requests at which a failure can arise; see workload.Origin.
+const (
+	// atAttempt is a replica's attempt to get the lock, if that attempt fails or its replica is held up.
+	atAttempt = "attempt"
+	// atRace is the request that takes the lock, if another replica cuts in.
+	atRace = "race"
+	// atRenewal is a renewal that fails or is late.
+	atRenewal = "renewal"
+	// atLateGrant is a request that succeeds, but whose reply is late.
+	atLateGrant = "late grant"
+	// atRelease is what a replica sends when it steps down or ends.
+	atRelease = "release"
+)
+
+// Trace returns the origin of a symptom.
+func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
+	p := *r.Scenario.Probe
+	o := workload.Origin{Requests: requestsOf(p, w.Name(r, s)), Parts: workload.WithoutAdditions(p)}
+	if slices.Contains(o.Requests, atRace) && p.HasFault() {
+		o.Parts = append(o.Parts, replica.Together) // the same race, left to chance
+	}
+	for _, f := range workload.OtherFaults(r, s) {
+		at := script.Point{Step: Leader}
+		switch {
+		case f == delayLockRequests(script.Victim):
+			at.Index = classIndex[fault.LockRequests]
+		case f.Effect == fault.Terminate:
+			at.Step = p.Point.Step
 		}
-		return m.SameCall(simpler)
-	}}
+		o.Parts = append(o.Parts, workload.ProbeName(at, f.Effect, script.Stays))
+	}
+	return o
 }
+
+// requestsOf returns the requests at which a failure of p with the mechanism m may have arisen.
+func requestsOf(p script.Probe, m workload.Mechanism) []string {
+	switch {
+	case m.General() && m.Symptom != verdict.Overwrite:
+		return []string{workload.LockCall}
+	case p.Fault.Impact() == fault.Skews:
+		return []string{workload.ClockReading}
+	case p.Fault.Effect == fault.KillMain:
+		return []string{string(orphanedTrigger)}
+	case !p.HasFault(), p.Reaction == script.CutsIn, p.Reaction == script.CutsInAndLeaves:
+		return []string{atRace}
+	case p.Reaction == cutOff:
+		return []string{atLateGrant}
+	case p.Fault.Effect == fault.Terminate, p.Reaction == replica.Terminated, p.Reaction == comesBack:
+		return []string{atRelease}
+	case p.Fault.Target == fault.Store:
+		return []string{atRenewal, atAttempt}
+	case p.Point.Step == Leader:
+		return []string{atRenewal}
+	}
+	return []string{atAttempt}
+}
+
+// IDPerProbe returns true, because the calls of an application are not seen.
+func (Workload) IDPerProbe() bool { return true }
 
 // Title returns the title of a finding, which is represented by the symptom s of the run r.
 func (Workload) Title(r *executor.Result, s verdict.Symptom) string {

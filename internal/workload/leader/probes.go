@@ -125,8 +125,8 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 //
 // If a lock compares the wall clocks of two hosts, a wrong clock lets a standby take it from a healthy
 // leader. But that leader learns of it at its next renewal, and the two may not both have worked by then.
-// With a slow network, the news comes late enough to show them. The delay alone is harmless: it is that
-// of the probes of fault.Latency.
+// With a slow network, the news comes late enough to show them. The delay is that of the probe of
+// fault.Latency, which must pass before the clock is blamed.
 const slowLeader script.Reaction = "slow-leader"
 
 // takesLockByClock reports whether the fault f, in the given step, puts a standby's wall clock ahead of

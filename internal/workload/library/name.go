@@ -28,17 +28,37 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return lockMechanism(r, s)
 }
 
-// Grouping says when two violations with the same symptom are reported as one problem: when both
-// are blamed on the same call. See workload.Mechanism.SameCall.
-func (Workload) Grouping() workload.Grouping {
-	// In the step StepRetry, the victim acquires the lock again after it has lost a lease. In
-	// StepReuse, it does so at the end of the probe. Both test the victim's next lease after the fault,
-	// so they count as one call.
-	nextLease := func(m workload.Mechanism) bool { return m.Call == script.StepRetry || m.Call == script.StepReuse }
-	return workload.Grouping{SameCause: func(m, simpler workload.Mechanism) bool {
-		return m.SameCall(simpler) || nextLease(m) && nextLease(simpler)
-	}}
+// Trace returns the origin of a symptom. Its request is the call that is blamed.
+func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
+	p := *r.Scenario.Probe
+	m := w.Name(r, s)
+	o := workload.Origin{Requests: []string{m.Call}, Parts: workload.WithoutAdditions(p)}
+	switch {
+	case m.Call == script.StepRetry:
+		// Both this step and StepReuse test the victim's next lease after the fault.
+		o.Requests = []string{script.StepReuse}
+	case p.IsFollowUp() && workload.TriggerOf(p.Fault, script.Stays) == workload.ClockSkew,
+		m.Call == workload.LockCall && m.Trigger == workload.ClockSkew:
+		o.Requests = []string{workload.ClockReading}
+	case m.Call == secondCall:
+		o.Requests = nil // the second fault may hit any call
+	}
+	if p.IsFollowUp() && !slices.Contains(o.Requests, workload.ClockReading) {
+		// A follow-up may only reveal what the first fault has left behind.
+		o.Requests = append(o.Requests, string(p.FindStep().Call))
+	}
+	switch second := p.Second; {
+	case second == script.CutOff:
+		o.Parts = append(o.Parts, workload.ProbeName(script.Point{Step: script.StepHold}, fault.Partition, script.Stays))
+		o.Parts = append(o.Parts, workload.ProbeName(script.Point{Step: script.StepHold, Index: 1}, fault.Partition, script.Tries))
+	case p.HasSecond():
+		o.Parts = append(o.Parts, workload.ProbeName(p.Point, second.Fault.Effect, second.Reaction))
+	}
+	return o
 }
+
+// IDPerProbe returns false, because the ID of a library's bug names the requests of the blamed call.
+func (Workload) IDPerProbe() bool { return false }
 
 // lockMechanism returns the mechanism of a symptom for which workload.ByContract has none. By
 // default, it blames the call in which the fault began, and the kind of that fault. Some bugs show

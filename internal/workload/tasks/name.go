@@ -4,9 +4,12 @@ package tasks
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -58,17 +61,89 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return m
 }
 
-// Grouping returns the rules by which failures are grouped into findings. Suppose that two probes
-// show the same symptom. The failure of the more complex probe is listed under the finding of the
-// simpler one if both failures have the same mechanism. It is also listed there if the simpler
-// probe's failure needed no fault at all.
-func (Workload) Grouping() workload.Grouping {
-	return workload.Grouping{
-		IDPerProbe:       true,
-		SameCause:        func(m, simpler workload.Mechanism) bool { return simpler.Trigger == workload.NoFault || simpler == m },
-		ByMechanismAlone: true,
+// The requests at which a failure can arise, besides those of the steps Claim, Ack and Requeue; see
+// workload.Origin.
+const (
+	// atUpkeep stands for the requests that belong to no step, such as heartbeats.
+	atUpkeep = "upkeep"
+	// atShutdown stands for what a replica does when it is asked to end, or has lost its main process.
+	atShutdown = "shutdown"
+)
+
+// Trace returns the origin of a symptom.
+func (Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
+	p := *r.Scenario.Probe
+	o := workload.Origin{Requests: requestsOf(r, s), Parts: workload.WithoutAdditions(p)}
+	if slices.Contains(o.Requests, atShutdown) {
+		// If a plain crash does the same harm, the manner in which the replica ends plays no part.
+		o.Parts = append(o.Parts,
+			workload.ProbeName(p.Point, fault.Crash, script.Stays), workload.ProbeName(p.Point, fault.Crash, p.Reaction))
 	}
+	for _, f := range workload.OtherFaults(r, s) {
+		switch f.Effect {
+		case fault.DelayRequest:
+			o.Parts = append(o.Parts, workload.ProbeName(p.Point, f.Effect, script.Brief))
+		case fault.Terminate:
+			o.Parts = append(o.Parts, workload.ProbeName(p.Point, p.Fault.Effect, script.Brief))
+		case fault.Crash:
+			o.Parts = append(o.Parts, workload.ProbeName(script.Point{Step: Work}, f.Effect, script.Stays))
+		default:
+			o.Parts = append(o.Parts, workload.ProbeName(p.Point, f.Effect, script.Stays))
+		}
+	}
+	return o
 }
+
+// requestsOf returns the requests at which the symptom s of r may have arisen.
+func requestsOf(r *executor.Result, s verdict.Symptom) []string {
+	f := taskFault(r.Scenario.Probe)
+	step := r.Scenario.Probe.Point.Step
+	switch {
+	case f.Effect == "":
+		return []string{Claim}
+	case f.Impact() == fault.Skews:
+		return []string{workload.ClockReading}
+	case f.Effect == fault.Terminate, f.Effect == fault.KillMain:
+		return []string{atShutdown}
+	case f.Effect == fault.Crash && s.Kind != verdict.TaskLost:
+		return []string{Requeue} // the dead replica does nothing, so the harm comes from the recovery
+	case step == Claim && claimMayBeAck(r.Scenario.Probe):
+		return []string{Claim, Ack}
+	case step == Claim, step == Ack, step == Requeue:
+		return []string{step}
+	case f.Effect == fault.Crash:
+		return []string{Claim} // that is the last request for the lost task
+	}
+	// The fault hits all requests for a while. Those of a task are its claim until it has begun, and its
+	// acknowledgment from then on.
+	switch {
+	case s.Task != "" && begunBeforeFault(r.History, s.Task):
+		return []string{Ack, atUpkeep}
+	case s.Task != "" || step == Idle:
+		return []string{Claim, atUpkeep}
+	}
+	return []string{Ack, Claim, atUpkeep}
+}
+
+// claimMayBeAck reports whether the request of the claim at which p is aimed has the same kind as one of the
+// acknowledgment. A busy replica begins a task right after it has acknowledged the last one, so the
+// measurement may take an acknowledgment for a part of the claim.
+func claimMayBeAck(p *script.Probe) bool {
+	m := p.Profile.Work.Tasks
+	claim, i := Requests(m, Claim), p.Point.Index-1
+	return 0 <= i && i < len(claim) && slices.Contains(Requests(m, Ack), claim[i])
+}
+
+// begunBeforeFault reports whether a replica had begun the task when the first fault fired.
+func begunBeforeFault(h history.Events, task string) bool {
+	end := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault })
+	return slices.ContainsFunc(worklog.Tasks(h[:max(0, end)]).Tasks, func(t *worklog.Task) bool {
+		return t.ID == task && len(t.Runs) > 0
+	})
+}
+
+// IDPerProbe returns true, because the calls of an application are not seen.
+func (Workload) IDPerProbe() bool { return true }
 
 // taskMoments maps each step to the words for it in the title of a finding.
 var taskMoments = map[string]string{

@@ -104,9 +104,13 @@ func Probes(p history.Params) (probes []script.Probe) {
 	// Add two more probes with a wrong clock. A replica with a wrong clock may take another replica's
 	// valid claim for an expired one, and run that task a second time. That can happen only while a
 	// task is claimed. So in these probes the script also delays acknowledgments, which keeps tasks
-	// claimed for longer. They have the step Ack for that reason.
+	// claimed for longer. They have the step Ack for that reason. A third probe has only those delays,
+	// and must pass before the clock is blamed.
 	if p.Profile.Work.Tasks.Ack != "" {
 		at := script.Point{Step: Ack, Index: 1}
+		delays := probeAtRequest(fault.DelayRequest, at)
+		delays.Reaction = script.Brief
+		probes = append(probes, delays)
 		probes = append(probes, probesAtTime(fault.Fault{Effect: fault.ClockOffset}, at, lease)...)
 	}
 	return probes

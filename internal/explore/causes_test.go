@@ -1,0 +1,218 @@
+package explore
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload/leader"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/tasks"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// applicationEngine returns an engine with the plan of an application of the given kind.
+func applicationEngine(kind history.Kind) (*engine, *viewer) {
+	e, v := watchedEngine()
+	e.scenario.Kind = kind
+	e.Profile.Takeover = history.Duration(time.Second)
+	traffic := history.Traffic{Lock: true}
+	e.Profile.Work = history.Work{Leader: traffic, Standby: traffic, Tasks: history.TaskProfile{Claim: "POP\nDEL", Ack: "DEL"}}
+	start := []fault.Trigger{{Nth: 1}}
+	probes := slices.Concat(leader.Probes(e.Profile.Work, time.Second), leader.StartProbes(start, false), leader.TakeoverProbes(start))
+	if kind == history.KindTasks {
+		probes = tasks.Probes(history.Params{TTL: time.Second, Profile: &e.Profile})
+	}
+	for _, p := range append(replica.CalmProbes(), probes...) {
+		e.add(p).optional = true
+	}
+	return e, v
+}
+
+// An outcome is the result of a probe: its symptoms, and the faults that its script has added before them.
+type outcome struct {
+	kinds []verdict.SymptomKind
+	after []fault.Effect
+}
+
+func symptoms(kinds ...verdict.SymptomKind) outcome { return outcome{kinds: kinds} }
+
+func (s outcome) following(effects ...fault.Effect) outcome { return outcome{s.kinds, effects} }
+
+// runOf returns a run of the planned probe x.
+func (e *engine) runOf(x *entry, s outcome) *executor.Result {
+	var all []verdict.Symptom
+	for _, kind := range s.kinds {
+		all = append(all, verdict.Symptom{Kind: kind, At: 2})
+	}
+	r := e.resultOf(x.probe, all...)
+	r.Params.Profile = &e.Profile
+	for _, effect := range s.after {
+		r.History = append(r.History, firesAt(0, fault.Fault{Effect: effect}))
+	}
+	return r
+}
+
+// playAll selects the named probes, and plays all that the engine asks for. A probe without a result passes.
+func (e *engine) playAll(t *testing.T, results map[string]outcome, selected ...string) {
+	t.Helper()
+	for _, name := range selected {
+		if e.named[name] == nil {
+			t.Fatalf("there is no probe %s", name)
+		}
+		e.named[name].optional = false
+	}
+	e.Start()
+	for len(e.queue.waiting) > 0 {
+		j := e.queue.waiting[0]
+		e.queue.waiting = e.queue.waiting[1:]
+		x := e.named[j.Probe.Name()]
+		if err := e.record(x, e.runOf(x, results[x.probe.Name()]), nil); err != nil {
+			t.Fatal(err)
+		}
+		if err := e.review(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// stories returns the symptom and the probe of each finding, sorted.
+func stories(s *Summary) (all []string) {
+	for _, f := range s.Findings {
+		all = append(all, string(f.Symptom.Kind)+" in "+f.Run.Scenario.Probe.Name())
+	}
+	slices.Sort(all)
+	return all
+}
+
+func TestTwoFaultsAreBlamedOnlyIfEachPassesAlone(t *testing.T) {
+	late, twice := symptoms(verdict.LateWork), symptoms(verdict.RanTwice)
+	for _, c := range []struct {
+		kind        history.Kind
+		whole, part string
+		result      outcome
+	}{
+		{history.KindLeader, "standby/0/clock-jump/slow-leader", "leader/0/latency", late.following(fault.Latency)},
+		{history.KindLeader, "standby/0/clock-jump/slow-leader", "standby/0/clock-jump", late.following(fault.Latency)},
+		{history.KindLeader, "standby/0/partition", "leader/0/crash", late.following(fault.Crash)},
+		{history.KindLeader, "leader/0/pause/terminate", "leader/0/terminate", late.following(fault.Terminate)},
+		{history.KindTasks, "idle/0/partition/resets", "idle/0/disconnect", twice.following(fault.Disconnect)},
+		{history.KindTasks, "claim/1/delay-reply/terminate", "claim/1/delay-reply/brief", twice.following(fault.Terminate)},
+		{history.KindTasks, "ack/1/clock-ahead", "ack/1/delay-request/brief", twice.following(fault.DelayRequest)},
+	} {
+		for _, blamed := range []string{c.whole, c.part} {
+			e, v := applicationEngine(c.kind)
+			results := map[string]outcome{blamed: symptoms(c.result.kinds...)}
+			results[c.whole] = c.result
+			e.playAll(t, results, c.whole)
+			s := e.summarize()
+			kind := c.result.kinds[0]
+			if got := stories(s); !slices.Equal(got, []string{string(kind) + " in " + blamed}) {
+				t.Errorf("%s: found %q, want it in %s", c.whole, got, blamed)
+			}
+			if plain := kind.Describe().Title; v.found[0].Title != plain || s.Findings[0].Title == plain {
+				t.Errorf("%s: the title is %q at first sight, and %q in the end", c.whole, v.found[0].Title, s.Findings[0].Title)
+			}
+		}
+	}
+}
+
+func TestEachBugIsOneFinding(t *testing.T) {
+	late, lost := symptoms(verdict.LateWork), symptoms(verdict.TaskLost)
+	stops := symptoms(verdict.TakesNoTasks)
+	for name, c := range map[string]struct {
+		kind    history.Kind
+		results map[string]outcome
+		want    []string
+	}{
+		"a leader that never stops": {history.KindLeader, map[string]outcome{
+			"leader/0/partition": late, "leader/0/pause": late, "leader/1/error-reply": late, "server/0/store-down": late,
+			"leader/0/pause/terminate": late.following(fault.Terminate), "leader/0/partition/comes-back": late,
+		}, []string{"late-work in leader/0/partition"}},
+		"and one that compares wall clocks too": {history.KindLeader, map[string]outcome{
+			"leader/0/partition": late, "standby/0/clock-jump/slow-leader": late.following(fault.Latency),
+			"leader/0/clock-behind/slow-leader": late.following(fault.Latency),
+		}, []string{"late-work in leader/0/partition", "late-work in leader/0/clock-behind/slow-leader"}},
+		"and one that releases before it stops": {history.KindLeader, map[string]outcome{
+			"leader/0/partition": late, "leader/0/terminate": late,
+		}, []string{"late-work in leader/0/partition", "late-work in leader/0/terminate"}},
+		"and one that does not lead again": {history.KindLeader, map[string]outcome{
+			"leader/0/partition": symptoms(verdict.LateWork, verdict.Stuck), "leader/1/error-reply": symptoms(verdict.Stuck),
+		}, []string{"late-work in leader/0/partition", "stuck in leader/0/partition"}},
+		"a race at the start": {history.KindLeader, map[string]outcome{
+			"together": late, "starting/1/delay-request/cuts-in": late, "takeover/1/delay-request/cuts-in": late.following(fault.Crash),
+		}, []string{"late-work in together"}},
+		"an error counts as a grant": {history.KindLeader, map[string]outcome{
+			"standby/0/partition": late, "starting/0/partition": late, "server/0/store-down": late,
+		}, []string{"late-work in standby/0/partition"}},
+		"a claim removes the task": {history.KindTasks, map[string]outcome{
+			"work/0/crash": lost, "work/0/terminate": lost, "claim/1/crash": lost, "claim/1/reset-reply": lost,
+		}, []string{"task-lost in work/0/crash"}},
+		"a failed acknowledgment stops the worker": {history.KindTasks, map[string]outcome{
+			"work/0/partition": stops, "ack/1/reset-request": stops, "ack/1/delay-request": stops, "server/0/store-down": stops,
+		}, []string{"takes-no-tasks in ack/1/reset-request"}},
+		"even if it was taken for a part of the claim": {history.KindTasks, map[string]outcome{
+			"ack/1/reset-request": stops, "claim/2/reset-reply": stops,
+		}, []string{"takes-no-tasks in ack/1/reset-request"}},
+		"and a lost reply strands a task": {history.KindTasks, map[string]outcome{
+			"work/0/partition": symptoms(verdict.TakesNoTasks, verdict.TaskLost), "claim/1/reset-reply": lost,
+		}, []string{"takes-no-tasks in work/0/partition", "task-lost in claim/1/reset-reply"}},
+		"a partition does not join two bugs": {history.KindTasks, map[string]outcome{
+			"work/0/partition": stops, "ack/1/reset-request": stops, "claim/1/reset-reply": stops,
+		}, []string{"takes-no-tasks in ack/1/reset-request", "takes-no-tasks in claim/1/reset-reply"}},
+	} {
+		e, _ := applicationEngine(c.kind)
+		e.playAll(t, c.results, slices.Collect(maps.Keys(c.results))...)
+		if got := stories(e.summarize()); !slices.Equal(got, slices.Sorted(slices.Values(c.want))) {
+			t.Errorf("%s: found %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestRaceThatNeedsNoDelayIsNotBlamedOnOne(t *testing.T) {
+	const delayed = "starting/1/delay-request/cuts-in"
+	e, _ := applicationEngine(history.KindLeader)
+	e.playAll(t, map[string]outcome{delayed: symptoms(verdict.LateWork), replica.Together: symptoms(verdict.LateWork)}, delayed)
+	if got := stories(e.summarize()); !slices.Equal(got, []string{"late-work in together"}) {
+		t.Errorf("found %q", got)
+	}
+}
+
+// A late reply makes the race certain, but the race does not need it.
+func TestRareRaceIsNotFiledUnderAFault(t *testing.T) {
+	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
+	plain := script.Probe{Script: "A.acquire"}
+	late := script.Probe{Script: plain.Script, Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: fault.Fault{Effect: fault.DelayReply}}
+	e.addFailure(plain, two)
+	for range maxDecided - 1 {
+		e.addFailure(plain)
+		e.addFailure(late, two)
+	}
+	if s := e.summarize(); len(s.Findings) != 1 || s.Findings[0].ID != "A.acquire/no-fault/two-holders" || !s.Findings[0].Fails() {
+		t.Errorf("found %q", baselineOf(s))
+	}
+}
+
+func TestInterruptWithdrawsNothing(t *testing.T) {
+	e, v := applicationEngine(history.KindLeader)
+	r := e.runOf(e.named["leader/0/crash"], symptoms(verdict.Stuck))
+	r.Params.Kind = history.KindLeader
+	r.Params.Profile.Work.Every = 1
+	r.Verdict.Symptoms[0].Property = verdict.Termination
+	e.addPreview(report{result: r}, 0)
+	e.interrupted = true
+	e.adoptRemainingSamples()
+	s := e.summarize()
+	if len(v.found) != 1 || len(s.Findings) != 1 || !s.Findings[0].Unconfirmed {
+		t.Errorf("shown %d, findings %+v", len(v.found), s.Findings)
+	}
+	if said := strings.Join(slices.Concat(v.lines, s.Notes), "\n"); strings.Contains(said, "withdrawn") {
+		t.Error(said)
+	}
+}
