@@ -216,7 +216,7 @@
   summary: >-
     A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.
   reports: [https://github.com/coleifer/walrus/issues/110]
-  want: [.*(expiry|pass|crash).*/no-fault/stuck(-waiter)?]
+  want: ['.*(expiry|pass|crash).*/no-fault/stuck(-waiter)?']
   only: [A.try+B.wait+A.crash]
   others:
     acquire/canceled/stuck: &sleeps-on >-
