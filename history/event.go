@@ -113,7 +113,7 @@ type Options struct {
 	// got the reply.
 	Claims bool `json:"claims,omitzero"`
 	// Acknowledges, on an OpRequest, means that the replica has now successfully reported Task to the
-	// server as done.
+	// server as done. With NotApplied, it means that an attempt to do so has failed.
 	Acknowledges bool `json:"acknowledges,omitzero"`
 	// NoRenewal, on an OpRequest, means that the request is known to have neither taken nor renewed a
 	// lease, as a read of a Kubernetes Lease is. Such a request has no TTL.
@@ -136,7 +136,7 @@ type Failure struct {
 	// doubt: neither that write nor any later request got a response.
 	Unsure bool `json:"unsure,omitzero"`
 	// NotApplied means that a call with an unknown outcome (Info) never took effect. The recorder
-	// knows this although the caller could not.
+	// knows this although the caller could not. It also marks a failed acknowledgment of a task.
 	NotApplied bool `json:"not_applied,omitzero"`
 }
 
@@ -237,7 +237,7 @@ func (e *Event) misplacedField() string {
 	check("refused", e.Refused, e.is(failOrInfo, calls...) || e.is(failOnly, OpExit))
 	check("timed_out", e.TimedOut, e.is(failOrInfo, OpAcquire, OpGiveUp) || e.is(failOnly, OpExit))
 	check("unsure", e.Unsure, e.is(failOnly, OpAcquire))
-	check("not_applied", e.NotApplied, e.is(infoOnly, OpAcquire, OpRenew, OpRelease))
+	check("not_applied", e.NotApplied, e.is(infoOnly, OpAcquire, OpRenew, OpRelease) || e.Acknowledges)
 	return misplaced
 }
 

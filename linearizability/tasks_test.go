@@ -25,6 +25,7 @@ func TestTasks(t *testing.T) {
 		claimed       = "request! c0 19 Task=a Claims;"
 		acknowledged  = "request! c0 23 Task=a Acknowledges;"
 		redelivered   = "request! c0 30 Task=a Claims;"
+		shown         = "request! c2 2 Task=z Claims; task! c2 3-6 Task=z; request! c2 7 Task=z Acknowledges;"
 		together      = "task! c0 23-26 Task=a; task! c1 23-26 Task=a;"
 		atMostOnce    = "Delivery=at-most-once;"
 
@@ -44,8 +45,8 @@ func TestTasks(t *testing.T) {
 		"cut before the ack":        {first + "cut! c0 33-50;" + second, mayRepeat},
 		"cut long after the task":   {first + "cut! c0 124-150; task! c1 160-163 Task=a", twice},
 		"crash long after the task": {first + "exit! c0 124 info; task! c1 160-163 Task=a", twice},
-		"cut long before the task":  {first + "cut! c0 5-9;" + second, twice},
-		"fetched before the cut":    {"submit! c0 4 Task=a;" + first + "cut! c0 5-9;" + second, mayRepeat},
+		"cut long before the task":  {first + acknowledged + "cut! c0 5-9;" + second, twice},
+		"fetched before the cut":    {"submit! c0 4 Task=a;" + first + acknowledged + "cut! c0 5-9;" + second, mayRepeat},
 		"cut of a bystander":        {first + "cut! c2 21-50;" + second, twice},
 		"cut after the second run":  {first + second + "cut! c1 61-70", twice},
 		"paused after the claim":    {first + "pause! c1 5-59;" + second, mayRepeat},
@@ -57,7 +58,7 @@ func TestTasks(t *testing.T) {
 		"a new process steals":      {first + "terminate! c1 55-59; exit! c1 56; start! c1 58;" + second, twice},
 		"a job exits":               {first + "exit! c0 24;" + second, twice},
 		"a lost write":              {atMostOnce + first + "lost-write! c0 15-50;" + second, mayRepeat},
-		"an earlier lost write":     {first + "lost-write! c0 5-9;" + second, twice},
+		"an earlier lost write":     {claimed + first + acknowledged + "lost-write! c0 5-9;" + second, twice},
 		"a stall":                   {first + "stall c-1 21-40;" + second, "ran-twice undecided"},
 		"no ends":                   {"Ends=0; task! c0 20- Task=a; cut! c0 40-50; task! c1 60- Task=a;" + drain, mayRepeat},
 
@@ -68,7 +69,7 @@ func TestTasks(t *testing.T) {
 		"cut after an early claim":    {"request! c0 2 Task=a Claims; cut! c0 3-8;" + first + acknowledged + second, mayRepeat},
 		"ack on a broken connection":  {"cut! c0 5-15;" + claimed + first + second, mayRepeat},
 		"claims a task that has run":  {first + "request! c1 40 Task=a Claims; pause! c1 41-59;" + second, twice},
-		"one cut, two repetitions":    {first + "cut! c0 23-23; task! c0 24-27 Task=a;" + second, twice + ", " + mayRepeat},
+		"one reset, two repetitions":  {first + "reset! c0 23-23; task! c0 24-27 Task=a;" + second, twice + ", " + mayRepeat},
 		"two faults, two repetitions": {first + "cut! c0 23-23; task! c0 24- Task=a; exit! c0 25 info;" + second, mayRepeat},
 		"a crash while requeuing":     {crashes + "request! c2 40 Task=a Claims; exit! c2 40 info;" + second + "task! c1 64-67 Task=a", mayRepeat},
 		"a race to requeue":           {crashes + "request! c2 58 Task=a Claims; late! c2 58-60;" + second + "task! c2 61-64 Task=a", twice + ", " + mayRepeat},
@@ -114,7 +115,38 @@ func TestTasks(t *testing.T) {
 		"redelivered twice":        {claimed + first + "pause! c0 23-70;" + redelivered + "request! c0 40 Task=a Claims;" + second + "task! c0 71-74 Task=a; task! c0 75-78 Task=a", mayRepeat},
 		"one redelivery, two more": {claimed + first + "pause! c0 23-70;" + redelivered + second + "task! c0 71-74 Task=a; task! c2 75-78 Task=a", twice + ", " + mayRepeat},
 		"first given in a pause":   {"pause! c0 23-70;" + redelivered + second + "task! c0 71-74 Task=a; task! c2 75-78 Task=a", twice + ", " + mayRepeat},
-		"retried during a delay":   {claimed + first + "delay! c0 23-70;" + redelivered + "task! c0 31-34 Task=a;" + second, twice + ", " + mayRepeat},
+		"retried during a delay":   {claimed + first + "delay! c0 23-70;" + redelivered + "task! c0 31-34 Task=a;" + second, mayRepeat},
+
+		"ack lost long after a cut":    {shown + "cut! c0 2-3; request! c0 199 Task=a Claims; task! c0 200-203 Task=a; task! c1 260-263 Task=a", mayRepeat},
+		"ack late long after a cut":    {"cut! c0 2-3;" + claimed + first + "request! c0 55 Task=a Acknowledges;" + second, mayRepeat},
+		"ack lost on two connections":  {shown + "cut! c0 2-3;" + claimed + first + "request! c0 39 Task=a Claims; task! c0 40-43 Task=a;" + second, mayRepeat},
+		"ack missing without a fault":  {shown + "cut! c1 2-3;" + claimed + first + second, twice},
+		"ack missing after a pause":    {shown + "pause! c0 2-9;" + claimed + first + second, twice},
+		"ack missing in a new process": {shown + "cut! c0 2-3; exit! c0 4 fail; start! c0 5;" + claimed + first + second, twice},
+		"lease lapses after a cut":     {shown + "cut! c0 2-3;" + claimed + "task! c0 20-70 Task=a;" + second, twice},
+		"ran first while cut off":      {"cut! c0 2-50;" + first + second, twice},
+		"a large pool recovers":        {shown + "cut! c0 2-3;" + repeated(30, 10) + "task! c0 320-323 Task=b; request! c0 323 Task=b Acknowledges", mayRepeat},
+		"never acknowledges again":     {shown + "cut! c0 2-3;" + repeated(30, 10), twice},
+		"may yet acknowledge":          {shown + "cut! c0 2-3;" + repeated(30, 4), mayRepeat},
+		"seldom has a task":            {shown + "cut! c0 2-3;" + repeated(4, 100), mayRepeat},
+
+		"fails at a redelivered task": {"terminate! c0 21-21;" + crashes + "task! c1 40-43 Task=a; exit! c1 43 fail; task! c2 60-63 Task=a", twice + ", " + mayRepeat},
+		"exits after a fault":         {"pause! c0 2-9;" + claimed + "task! c0 20- Task=a; exit! c0 21 fail;" + second, mayRepeat},
+		"fails, at most once":         {atMostOnce + "cut! c1 2-3; task! c0 20- Task=a; exit! c0 21 fail;" + drain, lost},
+
+		"only the end is missing":    {shown + claimed + "task! c0 20- Task=a;" + acknowledged + drain, ""},
+		"acknowledges, then works":   {shown + claimed + "request! c0 19 Task=a Acknowledges;" + submitted + crashes + drain, lost},
+		"acknowledges as it begins":  {shown + submitted + "task! c0 20- Task=a; request! c0 20 Task=a Acknowledges; exit! c0 21 info;" + drain, lost},
+		"fails to acknowledge":       {shown + "task! c0 20- Task=a; request! c0 23 Task=a Acknowledges NotApplied;" + drain, lost},
+		"another acknowledges":       {shown + crashes + "request! c1 30 Task=a Claims; request! c1 40 Task=a Acknowledges; exit! c1 41 info;" + drain, lost},
+		"an orphan works in silence": {shown + "kill-main! c0 10-10;" + submitted + claimed + acknowledged + drain, ""},
+		"acknowledges unrun":         {shown + "terminate! c0 20-20;" + submitted + claimed + acknowledged + "exit! c0 24;" + drain, lost},
+		"skips one, and is killed":   {shown + submitted + claimed + acknowledged + "task! c0 30-33 Task=b; exit! c0 40 info;" + drain, lost},
+		"lost in the last drain":     {"drain! c0 5-6;" + submitted + drain, lost},
+		"lost after the drain":       {"drain! c0 5-6;" + submitted + "submit! c0 199 Task=b; task! c1 200-203 Task=b", lost},
+		"still due after the drain":  {"drain! c0 5-6;" + submitted + "submit! c0 99 Task=b; task! c1 100-103 Task=b", ""},
+		"unclaimed in a pause":       {atMostOnce + shown + submitted + "pause! c1 20-40;" + drain, lost},
+		"unclaimed in a cut":         {atMostOnce + shown + submitted + "cut! c1 19-40;" + drain, mayBeLost},
 
 		"lost in a crash":            {crashes + drain, lost},
 		"lost, at most once":         {atMostOnce + crashes + "drain! c0 100-101", mayBeLost},
@@ -149,13 +181,11 @@ func TestTasks(t *testing.T) {
 
 		"a race, half-open":          {"half-open! c0 2-2;" + claimed + first + "task! c1 21-24 Task=a", twice},
 		"acknowledged, half-open":    {"half-open! c0 2-2; request! c0 20 Task=a Claims; task! c0 20-20 Task=a; request! c0 20 Task=a Acknowledges;" + second, twice},
-		"every dead connection":      {"half-open! c0 2-2;" + repeated(4, 30), mayRepeat},
-		"more than a pool has":       {"half-open! c0 2-2;" + repeated(5, 30), twice + ", " + mayRepeat},
-		"a batch on one connection":  {"half-open! c0 2-2;" + repeated(5, 4), mayRepeat},
+		"every dead connection":      {"half-open! c0 2-2;" + repeated(8, 30), mayRepeat},
+		"never recovers, half-open":  {shown + "half-open! c0 2-2;" + repeated(30, 10), twice},
 		"hangs in a task, half-open": {"half-open! c0 2-2; task! c0 20- Task=a; task! c1 30-33 Task=b;" + drain, "task-lost warning"},
 		"lost after the recovery":    {"half-open! c0 2-2; task! c0 20- Task=a; task! c0 30-33 Task=b;" + drain, lost},
-		"dropped on each connection": {atMostOnce + "half-open! c0 2-2;" + dropped(4) + drain, mayBeLost},
-		"dropped beyond a pool":      {atMostOnce + "half-open! c0 2-2;" + dropped(5) + drain, lost + ", " + mayBeLost},
+		"dropped on each connection": {atMostOnce + "half-open! c0 2-2;" + dropped(6) + drain, mayBeLost},
 		"lost by a bystander":        {"half-open! c2 2-2; task! c0 20- Task=a;" + drain, lost},
 
 		"stops":           {first + "cut! c0 30-50; submit! c0 201 Task=b", stops},
@@ -219,6 +249,16 @@ func TestTaskFindingSaysWhatItAssumed(t *testing.T) {
 		detail := linearizability.Check(t.Context(), p, h).Symptoms[0].Detail
 		if strings.Count(detail, "assumed") != want {
 			t.Errorf("%s: got %q, want %d assumptions", script, detail, want)
+		}
+	}
+}
+
+func TestRepeatedTaskCitesItsAcknowledgment(t *testing.T) {
+	for flags, want := range map[string]string{"Acknowledges": "had acknowledged", "Acknowledges NotApplied": "failed to acknowledge"} {
+		p, h := parseTasks("task! c0 20-23 Task=a; request! c0 23 Task=a " + flags + "; task! c1 60-63 Task=a")
+		s := linearizability.Check(t.Context(), p, h).Symptoms[0]
+		if !strings.Contains(s.Detail, want) || !slices.ContainsFunc(s.Events, func(i int) bool { return h[i].Acknowledges }) {
+			t.Errorf("%s: got %q with the events %v", flags, s.Detail, s.Events)
 		}
 	}
 }

@@ -19,7 +19,7 @@ type Task struct {
 	// Known is when the task was first submitted, begun or done.
 	Known time.Duration
 	// Events has the indexes in the history of the submissions, beginnings and ends of the task, and
-	// of its acknowledgments.
+	// of its acknowledgments, including those that failed.
 	Events []int
 	// Submissions counts how often the load has submitted the task.
 	Submissions int
@@ -27,6 +27,9 @@ type Task struct {
 	Runs []*TaskRun
 	// Done reports that some replica has finished the task.
 	Done bool
+	// Acknowledgments has the successful acknowledgments of the task, in order. A process may send one
+	// although the history shows no end of the task, or not even a beginning.
+	Acknowledgments []Request
 }
 
 // Abandoned reports whether the process that last began t has exited without finishing it.
@@ -44,10 +47,13 @@ type TaskRun struct {
 	Claimed, Acknowledged time.Duration
 }
 
-// A Claim is a request by which a process got a task, or would have got it if the reply had arrived.
-type Claim struct {
+// A Request is a claim or an acknowledgment of a task. By a claim, a process got the task, or would have
+// got it if the reply had arrived.
+type Request struct {
 	Process *Process
 	At      time.Duration
+	// Event is the index of the request in the history.
+	Event int
 }
 
 // A Process is one life of a replica, from a start to the next exit.
@@ -57,6 +63,12 @@ type Process struct {
 	From, To time.Duration
 	// Failed reports that the process was killed, or exited with an error.
 	Failed bool
+	// Killed reports that a fault has killed the process.
+	Killed bool
+	// LastReport is when the process last began or finished a task, or 0.
+	LastReport time.Duration
+	// Unacknowledged has the runs that the process has finished since its last acknowledgment.
+	Unacknowledged []*TaskRun
 }
 
 // A TaskLog groups the events of a history by task. The zero value is empty.
@@ -65,14 +77,15 @@ type TaskLog struct {
 	Tasks []*Task
 	// Processes are in the order of their starts.
 	Processes []*Process
-	// ShowsAcknowledgments reports that the history has an acknowledgment of some task.
-	ShowsAcknowledgments bool
+	// ShowsClaims reports that the history has a claim of some task, and ShowsAcknowledgments that it
+	// has a successful acknowledgment.
+	ShowsClaims, ShowsAcknowledgments bool
 
 	byID      map[string]*Task
-	claims    map[string][]Claim // by the ID of the task: the claims that no run has followed yet
-	allClaims map[string][]Claim // by the ID of the task
-	processes map[int]*Process   // the latest process of each client
-	events    int                // how many events have been added
+	claims    map[string][]Request // by the ID of the task: the claims that no run has followed yet
+	allClaims map[string][]Request // by the ID of the task
+	processes map[int]*Process     // the latest process of each client
+	events    int                  // how many events have been added
 }
 
 // Tasks returns the log of a whole history.
@@ -91,8 +104,8 @@ func (l *TaskLog) Events() int { return l.events }
 func (l *TaskLog) Add(e history.Event) {
 	if l.events == 0 {
 		l.byID = map[string]*Task{}
-		l.claims = map[string][]Claim{}
-		l.allClaims = map[string][]Claim{}
+		l.claims = map[string][]Request{}
+		l.allClaims = map[string][]Request{}
 		l.processes = map[int]*Process{}
 	}
 	if e.Op == history.OpStart || l.processes[e.Client] == nil {
@@ -103,6 +116,7 @@ func (l *TaskLog) Add(e history.Event) {
 	case history.OpExit:
 		p.To = e.Time()
 		p.Failed = e.Phase != history.OK
+		p.Killed = e.Phase == history.Info
 	case history.OpSubmit, history.OpTask:
 		t := l.byID[e.Task]
 		if t == nil {
@@ -124,14 +138,20 @@ func (l *TaskLog) Add(e history.Event) {
 // addRequest records the claim or the acknowledgment e of the process p. A claim does not make its
 // task known, because a scheduler may claim a task long before the task is due.
 func (l *TaskLog) addRequest(e history.Event, p *Process) {
+	q := Request{Process: p, At: e.Time(), Event: l.events}
 	switch t := l.byID[e.Task]; {
 	case e.Claims:
-		c := Claim{Process: p, At: e.Time()}
-		l.claims[e.Task] = append(l.claims[e.Task], c)
-		l.allClaims[e.Task] = append(l.allClaims[e.Task], c)
-	case e.Acknowledges && t != nil:
+		l.ShowsClaims = true
+		l.claims[e.Task] = append(l.claims[e.Task], q)
+		l.allClaims[e.Task] = append(l.allClaims[e.Task], q)
+	case !e.Acknowledges || t == nil:
+	case e.NotApplied:
+		t.Events = append(t.Events, l.events)
+	default:
 		l.ShowsAcknowledgments = true
 		t.Events = append(t.Events, l.events)
+		t.Acknowledgments = append(t.Acknowledgments, q)
+		p.Unacknowledged = nil
 		for _, r := range t.Runs {
 			if r.Process == p && r.Acknowledged == 0 {
 				r.Acknowledged = e.Time()
@@ -143,7 +163,7 @@ func (l *TaskLog) addRequest(e history.Event, p *Process) {
 // takeClaims removes the claims of a task by the process p, which has just begun the task. It returns
 // the time of the first of them, or 0 if there is none.
 func (l *TaskLog) takeClaims(id string, p *Process) (first time.Duration) {
-	own := func(c Claim) bool { return c.Process == p }
+	own := func(c Request) bool { return c.Process == p }
 	if i := slices.IndexFunc(l.claims[id], own); i >= 0 {
 		first = l.claims[id][i].At
 		l.claims[id] = slices.DeleteFunc(l.claims[id], own)
@@ -151,12 +171,24 @@ func (l *TaskLog) takeClaims(id string, p *Process) (first time.Duration) {
 	return first
 }
 
-// Claims returns the open claims of a task. A claim is open if its process has not begun the task
-// since.
-func (l *TaskLog) Claims(id string) []Claim { return l.claims[id] }
+// Claims returns all claims of a task, in the order of their times.
+func (l *TaskLog) Claims(id string) []Request { return l.allClaims[id] }
 
-// AllClaims returns all claims of a task, in the order of their times.
-func (l *TaskLog) AllClaims(id string) []Claim { return l.allClaims[id] }
+// Took returns when the process p last began the task or, if it never did, when it last claimed the
+// task. Only events up to the given time count. The result is 0 if there is none.
+func (l *TaskLog) Took(t *Task, p *Process, until time.Duration) time.Duration {
+	for _, r := range slices.Backward(t.Runs) {
+		if r.Process == p && r.From <= until {
+			return r.From
+		}
+	}
+	for _, c := range slices.Backward(l.allClaims[t.ID]) {
+		if c.Process == p && c.At <= until {
+			return c.At
+		}
+	}
+	return 0
+}
 
 // add records e, which is a submission of t, or the beginning or the end of a run in the process p.
 func (t *Task) add(e history.Event, p *Process) {
@@ -164,11 +196,14 @@ func (t *Task) add(e history.Event, p *Process) {
 	case e.Op == history.OpSubmit:
 		t.Submissions++
 	case e.Phase == history.Invoke:
+		p.LastReport = e.Time()
 		t.Runs = append(t.Runs, &TaskRun{Process: p, From: e.Time(), To: history.Forever})
 	default:
+		p.LastReport = e.Time()
 		t.Done = true
 		if r := t.openRun(p); r != nil {
 			r.To = e.Time()
+			p.Unacknowledged = append(p.Unacknowledged, r)
 		}
 	}
 }

@@ -54,6 +54,8 @@ func Fault(name string, client int) *fault.Fault {
 	return map[string]*fault.Fault{
 		"delay!":       {Effect: fault.Hold, Target: client},
 		"late!":        {Effect: fault.DelayRequest, Target: client, Trigger: fault.Trigger{Nth: 1}},
+		"reset!":       {Effect: fault.ResetRequest, Target: client, Trigger: fault.Trigger{Nth: 1}},
+		"kill-main!":   {Effect: fault.KillMain, Target: client},
 		"cut!":         {Effect: fault.Partition, Target: client},
 		"pause!":       {Effect: fault.Pause, Target: client},
 		"half-open!":   {Effect: fault.HalfOpen, Target: client},

@@ -375,10 +375,10 @@ const (
 	LatestAcknowledgment = 10 * time.Second
 )
 
-// DeadConnections is how many of a process's connections are assumed to cost it a task after they have
-// become half-open. A dead connection fails once and is then replaced. The load of a probe is light,
-// so a replica uses few connections: to claim, to renew, to acknowledge, and to return expired tasks.
-const DeadConnections = 4
+// LargestPool is how many connections a process is assumed to use in turn for its acknowledgments. A
+// fault can break them all, and each may then lose one acknowledgment before it is replaced. A process
+// that misses more in a row, for longer than [TaskTimeout] and for good, does not replace them.
+const LargestPool = 20
 
 // ShortestTaskLease is the shortest lease that a task queue is assumed to have. The ttl of a queue is
 // only an upper bound, because it includes the wait until somebody looks for expired leases. So the

@@ -61,6 +61,8 @@ func Describe(e *history.Event) string {
 		return cmp.Or(e.Detail, e.Op.String()+"s")
 	case e.Claims:
 		return "claims task " + e.Task
+	case e.Acknowledges && e.NotApplied:
+		return "fails to acknowledge task " + e.Task
 	case e.Acknowledges:
 		return "has acknowledged task " + e.Task
 	case e.Op == history.OpSubmit:

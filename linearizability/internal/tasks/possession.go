@@ -4,10 +4,12 @@ package tasks
 // history does not show one of these requests, an assumption takes its place.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -30,16 +32,33 @@ type possession struct {
 	began bool
 	// needed is when the process began the task or, if it never did, when it may have claimed the task.
 	needed time.Duration
+	// regained is when the process got the task, if it had begun the task once before. Otherwise it is 0.
+	regained time.Duration
+	// unseen reports that the history shows claims, but none of this task. The process can have had the
+	// task only if its claim was lost.
+	unseen bool
+	// visible reports that the history shows the acknowledgments of tasks.
+	visible bool
 	// acknowledged reports that the history shows the acknowledgment.
 	acknowledged bool
+	// unreported reports that the process had finished or given up the task before To, and that the
+	// history does not show a prompt acknowledgment.
+	unreported bool
 	// kept reports that the process cannot have given the task up before To, because it began or
 	// finished the task afterwards.
 	kept bool
 }
 
-// possessionOf returns the possession to which the attempt r at the task t belongs.
-func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *worklog.TaskRun) possession {
-	has := possession{process: r.Process, began: true, needed: r.From, acknowledged: r.Acknowledged > 0}
+// possessionOf returns the possession to which the attempt r at the task t belongs, as far as it
+// lies before the given time.
+func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *worklog.TaskRun, until time.Duration) possession {
+	has := possession{process: r.Process, began: true, needed: r.From, visible: log.ShowsAcknowledgments}
+	has.acknowledged = isAcknowledged(p, r, until)
+	has.kept = until <= r.From || until < r.To && r.To != history.Forever
+	has.unreported = !has.kept && (!has.acknowledged || r.Acknowledged-r.To > limits.EarliestTaskExpiry(p.TTL))
+	if slices.ContainsFunc(t.Runs, func(o *worklog.TaskRun) bool { return o.Process == r.Process && o.From < r.From }) {
+		has.regained = cmp.Or(r.Claimed, r.From)
+	}
 	if r.Claimed > 0 {
 		has.From = earlier(p, r.Process, r.Claimed, limits.StepSlack)
 		// The lease counts from the recorded claim, without StepSlack, because the checker already
@@ -67,16 +86,53 @@ func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *wo
 	default:
 		has.To = r.To + limits.LatestAcknowledgment
 	}
-	has.To = min(has.To, r.Process.To)
+	has.To = min(has.To, r.Process.To, until)
 	return has
+}
+
+// isAcknowledged reports whether the attempt r had been acknowledged by the given time. A request that
+// follows an unfinished attempt does not count, because it may instead have returned the task to the queue.
+func isAcknowledged(p *timeline.Pass, r *worklog.TaskRun, by time.Duration) bool {
+	finished := r.To != history.Forever || !p.Profile.Work.Tasks.Ends
+	return finished && 0 < r.Acknowledged && r.Acknowledged <= by
 }
 
 // possessionFrom returns the possession that began with the claim c, which no attempt followed. It ends
 // with the process, or at the given time.
-func possessionFrom(p *timeline.Pass, c worklog.Claim, until time.Duration) possession {
+func possessionFrom(p *timeline.Pass, c worklog.Request, until time.Duration) possession {
 	from := earlier(p, c.Process, c.At, limits.StepSlack)
 	span := index.Span{From: from, To: min(c.Process.To, until)}
 	return possession{Span: span, process: c.Process, leased: from, evident: from, needed: c.At}
+}
+
+// idlePossessions returns the possessions of the task t that belong to none of the given attempts, and
+// that can have made the server hand the task out once more before the last attempt. There are two kinds:
+//
+//   - A process claims an interrupted task, perhaps only to return it to the queue. If that process is
+//     interrupted in turn, the task may be returned twice.
+//   - The server gives the task to the same process again. For example, c0 is paused, its lease expires,
+//     and the server pushes it a second copy. That lease expires too.
+func idlePossessions(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, runs []*worklog.TaskRun) (all []possession) {
+	last := runs[len(runs)-1]
+	previous := map[*worklog.Process]time.Duration{} // the time of the last claim of each process
+	for _, c := range log.Claims(t.ID) {
+		before, again := previous[c.Process]
+		previous[c.Process] = c.At
+		// Claims that are too close together for a lease to expire are parts of one delivery.
+		isNew := again && c.At-before >= limits.EarliestTaskExpiry(p.TTL) || !again && runs[0].From < c.At
+		settles := func(r *worklog.TaskRun) bool {
+			return isAcknowledged(p, r, c.At) || r.Process == c.Process && r.Claimed == c.At
+		}
+		if !isNew || c.At >= last.From || slices.ContainsFunc(runs, settles) {
+			continue
+		}
+		until := last.From
+		if i := slices.IndexFunc(runs, func(r *worklog.TaskRun) bool { return r.Process == c.Process && c.At <= r.From }); i >= 0 {
+			until = runs[i].From
+		}
+		all = append(all, possessionFrom(p, c, until))
+	}
+	return all
 }
 
 // possibleHolders returns the possessions in which the task t may have been lost. The parameter
@@ -85,9 +141,7 @@ func possibleHolders(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, un
 	switch claims := log.Claims(t.ID); {
 	case len(t.Runs) > 0:
 		// With at-most-once delivery, only the last attempt was still expected to finish.
-		has := possessionOf(p, log, t, t.Runs[len(t.Runs)-1])
-		has.To = min(has.To, until)
-		all = append(all, has)
+		all = append(all, possessionOf(p, log, t, t.Runs[len(t.Runs)-1], until))
 	case len(claims) > 0:
 		for _, c := range claims {
 			all = append(all, possessionFrom(p, c, until))
@@ -99,8 +153,9 @@ func possibleHolders(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, un
 		// turn. Its turn comes, at the latest, when the other waiting tasks have all run.
 		turn := log.QueueEmpty(t.Known) + p.Profile.Work.Tasks.Length.D()
 		for _, process := range log.Processes {
-			unseen := worklog.Claim{Process: process, At: t.Known}
-			all = append(all, possessionFrom(p, unseen, min(until, turn+limits.TaskMargin(&p.Params))))
+			has := possessionFrom(p, worklog.Request{Process: process, At: t.Known}, min(until, turn+limits.TaskMargin(&p.Params)))
+			has.unseen = log.ShowsClaims
+			all = append(all, has)
 		}
 	}
 	return slices.DeleteFunc(all, func(has possession) bool { return has.To < has.From })
@@ -175,7 +230,7 @@ func assumptions(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, at tim
 	finished := slices.ContainsFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.To <= at })
 	var text string
 	switch {
-	case len(t.Runs) == 0 && len(log.Claims(t.ID)) == 0:
+	case len(t.Runs) == 0 && !log.ShowsClaims:
 		text = fmt.Sprintf("; no claim was seen, so any replica is assumed to have had the task until %s after its turn", margin)
 	case unclaimed && t.Submissions > 0:
 		text = "; no claim was seen, so a replica is assumed to have had the task since its submission"

@@ -4,7 +4,8 @@
 //
 // Begin with [Rules]. Each check is a function that takes a [timeline.Pass], called p in these
 // comments. The check reads the history from p, and reports what it finds to p. possession.go
-// works out when a process had a task, and interruption.go decides which faults excuse a failure.
+// works out when a process had a task, interruption.go decides which faults excuse a failure, and
+// loss.go finds the tasks that are lost.
 //
 // The comments use these terms:
 //
@@ -15,13 +16,14 @@
 //   - An attempt ([worklog.TaskRun]) is the time in which one process runs a task. The process
 //     claims the task from the server before the attempt, and acknowledges the task afterwards.
 //   - The drain is a time in which the load is paused, so that all tasks can finish. It follows the
-//     fault that a probe injects.
+//     fault that a probe injects. Another one ends the probe.
 //   - A queue declares its delivery. With at-least-once delivery it may repeat a task that a fault
 //     interrupts, and with at-most-once delivery it may drop that task.
 package tasks
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -70,7 +72,7 @@ func excuse(s *verdict.Symptom, lacks string) {
 // violation, except in two cases, in which it is only a limitation:
 //
 //   - The delivery is at-least-once, and an earlier attempt was interrupted, for example by a crash.
-//     Each fault allows one more attempt; see explainedRepeats.
+//     Each interruption allows one more attempt; see explainedRepeats.
 //   - The server has broken its own guarantees, for example by losing a write.
 //
 // The length of the queue's lease is unknown, except that it is at most p.Period, and at most the time
@@ -107,66 +109,31 @@ func runsOnce(p *timeline.Pass) {
 					s.Suspect = true
 				}
 			}
-			p.Report(s, cite(p, t, s.At), "began task %s, which c%d had begun %s earlier%s",
-				t.ID, previous.Process.Client, index.Text(again.From-previous.From), assumed)
+			p.Report(s, cite(p, t, s.At), "began task %s, which c%d had begun %s earlier%s%s",
+				t.ID, previous.Process.Client, index.Text(again.From-previous.From), outcome(p, log, t, previous, s.At), assumed)
 		}
 	}
 }
 
-// noneIsLost checks that every task that was submitted or begun before the drain has finished by
-// the end of the drain. An unfinished task counts as lost if the drain has left the replicas enough
-// time for it, or if at-most-once delivery forbids another attempt.
-func noneIsLost(p *timeline.Pass) {
-	h := p.Index.Events
-	m := p.Profile.Work.Tasks
-	began := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpDrain })
-	ended := p.LastEvent(0, p.End, history.OpDrain)
-	if began == ended { // there was no drain, or it did not end
-		return
+// outcome returns a clause that says what had become of the attempt r at the task t by the given time, or
+// "" if the history does not tell.
+func outcome(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *worklog.TaskRun, at time.Duration) string {
+	has := possessionOf(p, log, t, r, at)
+	failsToAcknowledge := func(i int) bool {
+		e := &p.Index.Events[i]
+		return e.NotApplied && e.Client == r.Process.Client && r.From <= e.Time() && e.Time() <= at
 	}
-	log := worklog.Tasks(h[:ended])
-	end := h[ended].Time()
-
-	// The load may have submitted tasks faster than the replicas can run them. While the replicas
-	// work off such a backlog, an unfinished task may just be waiting for its turn. So start the
-	// timeout at the end of the backlog, which is the last time that a task of the load began its
-	// first attempt. Start it no earlier than the drain.
-	idleSince := max(h[began].Time(), log.BacklogEnd(m))
-	overdue := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params))
-	atMostOnce := p.Contract.Delivery == history.AtMostOnce
-
-	for _, t := range log.Unfinished(m, h[began].Time()) {
-		s := verdict.Symptom{Kind: verdict.TaskLost, Note: "the task is lost", Task: t.ID, Client: victim(h), At: end}
-		format := "never began task %s, nor did any other replica in %s%s"
-		assumed := ""
-		if len(t.Runs) > 0 {
-			s.Client = t.Runs[len(t.Runs)-1].Process.Client
-			format = "began task %s, but no replica finished it in %s%s"
-		}
-		// With at-most-once delivery, a task must not begin again if the process that was running it
-		// has exited. Its loss is final, and there is no need to wait for the timeout.
-		final := atMostOnce && t.Abandoned()
-		switch {
-		case !overdue && !final:
-			continue
-		case p.Exempts(len(t.Runs) == 0 && serverWasDown(p, t.Known), index.ExemptUnknownOutcome):
-			// The task may never have been queued, because the server was down when the load submitted
-			// it. A load may print a task's ID even if the submission has failed.
-			continue
-		case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), end):
-			excuse(&s, reliableServer)
-		case atMostOnce:
-			assumed = assumptions(p, log, t, end)
-			if mayBeDropped(p, log, t, end) {
-				excuse(&s, exactlyOnce)
-			}
-		}
-		// A history cannot show whether a replica would wait for ever, or has a long read timeout.
-		if s.Violates() && !final && mayAwaitDeadConnection(p, log, t, index.Span{From: idleSince, To: end}) {
-			s.Grade = verdict.GradeWarning
-		}
-		p.Report(s, cite(p, t, end), format, t.ID, index.Text(end-t.Known), assumed)
+	switch process := r.Process; {
+	case has.acknowledged:
+		return ", and had acknowledged"
+	case process.Failed && !process.Killed && process.To <= has.To:
+		return ", before it exited with an error"
+	case stoppedAcknowledging(p, has):
+		return fmt.Sprintf("; c%d acknowledged none of its last %d tasks", process.Client, len(process.Unacknowledged))
+	case slices.ContainsFunc(t.Events, failsToAcknowledge):
+		return ", and had failed to acknowledge"
 	}
+	return ""
 }
 
 // replicaGoesOn checks that no replica has stopped taking tasks. A replica that takes no tasks need
