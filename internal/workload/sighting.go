@@ -43,6 +43,9 @@ func FirstSighting(r *executor.Result, s verdict.Symptom) (*executor.Result, ver
 			after = append(after, *e.Fault)
 		}
 	}
+	if kill := finalKillOfHolder(r, s); kill != nil {
+		before = []fault.Fault{*kill}
+	}
 	p := withOnly(*r.Scenario.Probe, before, r.Params.HasReplicas())
 	if slices.ContainsFunc(after, hasEffect(fault.Terminate)) {
 		// A SIGTERM that follows the probe's fault is sent by the probe's reaction. It came after the
@@ -96,6 +99,26 @@ func lostBefore(r *executor.Result, s verdict.Symptom, at time.Duration) bool {
 		}
 	}
 	return due < at
+}
+
+// finalKillOfHolder returns the crash that has interrupted the lost task of s, if it is one of those that
+// follow the first drain. The script kills the replicas there whatever the probe's fault is, so that fault
+// is not to blame. Otherwise the result is nil.
+func finalKillOfHolder(r *executor.Result, s verdict.Symptom) *fault.Fault {
+	drained, holds := false, false
+	for _, e := range r.History {
+		switch {
+		case s.Kind != verdict.TaskLost || e.Time() > s.At:
+			return nil
+		case e.Op == history.OpDrain:
+			drained = true
+		case e.Task == s.Task && e.Op != history.OpSubmit:
+			holds = drained && e.Client == s.Client && !e.Acknowledges
+		case holds && e.Fault != nil && e.Fault.Effect == fault.Crash && e.Client == s.Client && !lostBefore(r, s, e.Time()):
+			return e.Fault
+		}
+	}
+	return nil
 }
 
 // Until returns a checked copy of the run r, as if r had ended at the given time.

@@ -45,3 +45,28 @@ func TestLostTaskIsNotBlamedOnLaterFault(t *testing.T) {
 		}
 	}
 }
+
+// After the first drain, the script kills c1 while c1 has the task. The probe's partition plays no part.
+func TestTaskLostInFinalKillIsBlamedOnCrash(t *testing.T) {
+	for task, want := range map[string]fault.Effect{
+		"task! c1 109- Task=a": fault.Crash,
+		"task! c0 109- Task=a": fault.Partition,
+		"task! c1 108- Task=a; request! c1 109 Task=a Acknowledges": fault.Partition,
+	} {
+		r := &executor.Result{}
+		r.Params, r.History = historytest.Parse("cut! c0 60-70; drain! c0 100-101; " + task + "; fault! c1 110-110; drain! c0 120-300")
+		for i, e := range r.History {
+			if e.Op == history.OpFault && e.Fault == nil {
+				r.History[i].Fault = &fault.Fault{Effect: fault.Crash, Target: 1}
+			}
+		}
+		r.Params.Kind = history.KindTasks
+		r.Params.TTL = time.Second
+		r.Params.Profile = &history.Profile{Work: history.Work{Tasks: history.TaskProfile{Ends: true}}}
+		r.Scenario.Probe = &script.Probe{Fault: fault.Fault{Effect: fault.Partition}}
+		sighted, _ := FirstSighting(r, verdict.Symptom{Kind: verdict.TaskLost, Task: "a", Client: 1, At: 300})
+		if got := sighted.Scenario.Probe.Fault.Effect; got != want {
+			t.Errorf("%s: got %s, want %s", task, got, want)
+		}
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
@@ -27,6 +28,8 @@ import (
 type candidate struct {
 	// requests has the requests of that kind that succeeded.
 	requests []*request
+	// failed has those that never reached the server, or were refused.
+	failed []*request
 	// named reports that the requests usually mention a task that has just ended. Such a request
 	// acknowledges only the tasks that it mentions.
 	named bool
@@ -39,7 +42,7 @@ type candidate struct {
 	atOnce bool
 }
 
-// acknowledgments returns an event for each task run that is known to have been acknowledged. The
+// acknowledgments returns an event for each acknowledgment that is known to have succeeded or failed. The
 // argument is a result of acknowledgingKinds.
 func (x *traffic) acknowledgments(kinds []string) (events history.Events) {
 	if len(kinds) == 0 {
@@ -61,11 +64,69 @@ func (x *traffic) acknowledgments(kinds []string) (events history.Events) {
 				at = max(at, x.completed(c, x.lastToEnd(r)))
 			}
 		}
-		if at < r.Process.To {
+		// If the process has run the task again meanwhile, the acknowledgment belongs to that run.
+		again := func(o taskRun) bool {
+			return o.task == r.task && o.Process == r.Process && r.To < o.From && o.earliestEnd() <= at
+		}
+		if at < r.Process.To && !slices.ContainsFunc(ended, again) {
 			events = append(events, taskEvent(at, r.Process, r.task, history.Options{Acknowledges: true}))
+		}
+		if q := x.failedAcknowledgment(candidates, r); q != nil && q.Sent < at {
+			e := taskEvent(max(q.Sent, r.To), r.Process, r.task, history.Options{Acknowledges: true})
+			e.NotApplied = true
+			events = append(events, e)
+		}
+	}
+	for _, t := range x.log.Tasks {
+		for _, process := range x.log.Processes {
+			if at := x.acknowledgedUnfinished(candidates, t, process); at < process.To {
+				events = append(events, taskEvent(at, process, t, history.Options{Acknowledges: true}))
+			}
 		}
 	}
 	return events
+}
+
+// failedAcknowledgment returns a request that was meant to acknowledge r, and that was lost or refused. It
+// returns nil if there is none.
+func (x *traffic) failedAcknowledgment(candidates []candidate, r taskRun) *request {
+	for _, c := range candidates {
+		for _, q := range c.failed {
+			own := c.named && x.mentions(q.arguments, r.task) || !c.named && c.prompt && !c.poll && q.Sent <= r.To+limits.StepSlack
+			if own && q.follows(r) {
+				return q
+			}
+		}
+	}
+	return nil
+}
+
+// acknowledgedUnfinished returns by when a process had acknowledged the task t, if no replica has reported
+// the end of t. Otherwise, or if the process has not acknowledged t, it returns history.Forever.
+func (x *traffic) acknowledgedUnfinished(candidates []candidate, t *worklog.Task, process *worklog.Process) (at time.Duration) {
+	if t.Done {
+		return history.Forever
+	}
+	took := x.log.Took(t, process, history.Forever)
+	if took == 0 {
+		return history.Forever
+	}
+	byID := slices.ContainsFunc(candidates, func(c candidate) bool { return c.named })
+	for _, c := range candidates {
+		if byID && !c.named {
+			continue
+		}
+		last := history.Forever
+		for _, q := range c.requests {
+			// A request without an ID is likelier to belong to a task that the process has reported.
+			own := byID && x.mentions(q.arguments, t) || !byID && process.LastReport+limits.StepSlack < q.Sent
+			if own && q.process == process && took <= q.Sent {
+				last = q.Delivered
+			}
+		}
+		at = max(at, last)
+	}
+	return at
 }
 
 // endedRuns returns the task runs that have ended, in the order of their ends.
@@ -130,6 +191,7 @@ func (x *traffic) completed(c candidate, r taskRun) time.Duration {
 // candidateOf describes the requests of one kind, given the task runs that have ended.
 func (x *traffic) candidateOf(kind string, ended []taskRun) candidate {
 	c := candidate{requests: succeeded(x.byKind[kind])}
+	c.failed = slices.DeleteFunc(slices.Clone(x.byKind[kind]), func(q *request) bool { return !q.failed() })
 	c.atOnce = answeredAtOnce(c.requests)
 	c.named = x.namesEndedTasks(c.requests, ended)
 	c.prompt = mostly(ended, func(r taskRun) bool {
@@ -162,6 +224,7 @@ func (x *traffic) acknowledgingKinds() []string {
 		case x.byKind[kind][0].Pushed, !mostly(early, followed):
 			// The replica did not send this kind itself, or most tasks are not followed by it. For
 			// example, c0 loads a script only once, after its first task.
+		case !c.named && !c.prompt && isSpecialty(c.requests, ended):
 		case !c.named && mostly(c.requests, x.namesUnfinishedTask):
 			heartbeats = append(heartbeats, kind)
 		default:
@@ -182,14 +245,32 @@ func (x *traffic) acknowledgingKinds() []string {
 	return kinds
 }
 
+// isSpecialty reports whether the given requests, which are of one kind, are something that only some
+// replicas do, such as the maintenance of an elected leader. That shows if another process has finished a
+// task, and has never sent such a request, in more time than any task had to wait for one.
+func isSpecialty(requests []*request, ended []taskRun) bool {
+	var longest time.Duration
+	for _, r := range ended {
+		if i := slices.IndexFunc(requests, func(q *request) bool { return q.follows(r) }); i >= 0 {
+			longest = max(longest, requests[i].Sent-r.To)
+		}
+	}
+	observed := ended[len(ended)-1].To
+	return slices.ContainsFunc(ended, func(r taskRun) bool {
+		sends := slices.ContainsFunc(requests, func(q *request) bool { return q.process == r.Process })
+		return !sends && r.To+longest+limits.StepSlack < min(observed, r.Process.To)
+	})
+}
+
 // succeeded returns those of the given requests, which are of one kind, that reached the server and were
 // not refused. If that kind of request gets replies at all, the reply must have arrived too.
 func succeeded(requests []*request) []*request {
 	needsReply := getsReplies(requests)
-	return slices.DeleteFunc(slices.Clone(requests), func(q *request) bool {
-		return q.Delivered == 0 || q.Outcome() == wire.Refused || needsReply && q.Answered == 0
-	})
+	return slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return q.failed() || needsReply && q.Answered == 0 })
 }
+
+// failed reports whether q never reached the server, or was refused.
+func (q *request) failed() bool { return q.Delivered == 0 || q.Outcome() == wire.Refused }
 
 // getsReplies reports whether any of the requests has a reply.
 func getsReplies(requests []*request) bool {

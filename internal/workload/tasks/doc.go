@@ -36,6 +36,7 @@
 //	measure.go   the first run, and the profile that is measured from it
 //	glance.go    the glance and the previews, with which probes start early
 //	events.go    which lines and requests begin or end a task
+//	mistakes.go  the signs of a mistake in those lines, or in the load
 //	requests.go  the kinds of requests at which faults are aimed
 //	requeue.go   the probes that hit a task's return to the queue
 //	backlog.go   the probes that hit a replica with prefetched tasks

@@ -25,8 +25,23 @@ type taskTracker struct {
 	// donePattern is the pattern of --done. It matches where a task ends, and captures the task's ID.
 	// It is nil if the user gave none.
 	donePattern *regexp.Regexp
-	// log is the task log: the events so far, grouped by task. The group's mutex guards it.
+
+	// The group's mutex guards the remaining fields.
+
+	// events has the events of the replicas and the load so far.
+	events history.Events
+	// log is the task log: the same events, grouped by task.
 	log worklog.TaskLog
+	// beginnings has, by the ID of a task, the lines or requests with which the task has begun.
+	beginnings map[string][]string
+	// printed has, by the ID of a task, the first line of output that named the task.
+	printed map[string]string
+}
+
+// add records the next event.
+func (k *taskTracker) add(e history.Event) {
+	k.events = append(k.events, e)
+	k.log.Add(e)
 }
 
 // taskID tries the pattern on each of the texts, and returns the ID that the first match captures. It
@@ -69,6 +84,9 @@ func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
 	// "job 7 done". If r is already running that task, the text only ends the task, because a second
 	// beginning would look like a task that ran twice. Otherwise the text both begins and ends it.
 	onlyEnds := begun == done && g.tasks.log.Running(r.Index(), done)
+	if begun != "" && !onlyEnds {
+		g.tasks.beginnings[begun] = append(g.tasks.beginnings[begun], texts[0])
+	}
 	g.Unlock()
 	if begun != "" && !onlyEnds {
 		r.Note(history.Event{At: at, Op: history.OpTask, Phase: history.Invoke, Task: begun})
@@ -82,7 +100,13 @@ func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
 // noteLine records the task that a line of r's output begins or ends. It leaves any other line to be
 // recorded as ordinary output; see replica.Hooks.Line.
 func (g *group) noteLine(r *replica.Replica, line string) (op history.Op, record bool) {
-	return history.OpOutput, g.noteTask(r, 0, line) == ""
+	id := g.noteTask(r, 0, line)
+	if id != "" {
+		g.Lock()
+		defer g.Unlock()
+		g.tasks.printed[id] = cmp.Or(g.tasks.printed[id], line)
+	}
+	return history.OpOutput, id == ""
 }
 
 // noteRequest records the task that q begins or ends, if any. It returns false if it is too early to

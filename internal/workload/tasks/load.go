@@ -103,7 +103,7 @@ func (g *group) noteSubmission(line history.Event) {
 	if id := g.taskID(g.load.submitPattern, line.Detail); hasDigit(id) {
 		e := history.Event{At: line.At, Op: history.OpSubmit, Phase: history.Info, Task: id}
 		g.load.lastSubmittedAt = e.Time()
-		g.tasks.log.Add(e)
+		g.tasks.add(e)
 		g.Driver().Note(e)
 	}
 }

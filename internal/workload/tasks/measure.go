@@ -36,6 +36,7 @@ func (g *group) firstRun() {
 	// Try again to learn how the load prints the IDs of tasks, in case the first few tasks did not
 	// show that.
 	g.learnSubmissions()
+	g.stopIfMisprinted()
 	if why := g.explainTasks(); why != "" {
 		g.Stop(g.Failure(g.Replicas()[0], "%s", why))
 	}
@@ -108,38 +109,6 @@ func (g *group) measureTasks() (m history.Work) {
 	m.FailsIfHeld = m.Job && slices.ContainsFunc(g.Replicas(), failed)
 	measureRequests(&m.Tasks, newTraffic(requests, &g.tasks.log, g.Secrets()))
 	return m
-}
-
-// explainTasks looks in the tasks so far for signs of a mistake in --task, --done or --load. It
-// returns a message for the user, or "" if it finds no mistake.
-func (g *group) explainTasks() string {
-	g.Lock()
-	defer g.Unlock()
-	var begun []*worklog.Task    // the tasks that have begun
-	var repeated []*worklog.Task // the tasks that the same replica has begun more than once
-	for _, t := range g.tasks.log.Tasks {
-		switch {
-		case t.Submissions > 1:
-			return "--load has printed the ID " + t.ID + " twice; " +
-				"it is started again whenever it exits, and must give each task a new ID"
-		case t.Done && len(t.Runs) == 0:
-			return "--done has matched the ID " + t.ID + ", which --task has not; their groups must match the same text"
-		case len(t.Runs) == 0:
-			continue
-		}
-		begun = append(begun, t)
-		sameReplica := func(r *worklog.TaskRun) bool { return r.Process.Client == t.Runs[0].Process.Client }
-		if slices.ContainsFunc(t.Runs[1:], sameReplica) {
-			repeated = append(repeated, t)
-		}
-	}
-	// A few repeated tasks may be a bug, which the checker reports. If most tasks are repeated, it is
-	// more likely that --task matches several lines of each task, or that the IDs are not unique.
-	if len(repeated) > len(begun)*2/3 {
-		return "one replica begins nearly every task more than once, such as " + repeated[0].ID +
-			". Unless that is the bug, let --task match only once for each task, and let each task have a new ID"
-	}
-	return ""
 }
 
 // Redelivery returns the task run that the first fault in r interrupted, and the time from the fault

@@ -128,6 +128,9 @@ func (e *planner) noteUnseenTasks() {
 	if !m.Ends {
 		e.NoteNotTested("whether a task that has begun finishes, and whether one that a fault repeats had finished", "give --done")
 	}
+	if m.Ends && m.AfterTask == "" {
+		e.NoteNotTested("whether a task that repeats after a lost connection had been acknowledged", "no acknowledgment was recognized")
+	}
 	if m.Submits == "" {
 		e.NoteNotTested("whether every task begins",
 			"that needs a --load that prints the ID of each task on a line; an ID must contain a digit")

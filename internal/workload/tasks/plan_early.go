@@ -10,9 +10,11 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -96,8 +98,11 @@ func playsAlike(glanced, measured history.Params) bool {
 	return sameTasks && sameScript && timing.Beyond(limits.TaskTimeout(&glanced)) > limits.TaskTimeout(&measured)
 }
 
-// recheck gives the run r the profile m in place of that of the glance, and checks r again.
+// recheck gives the run r the profile m in place of that of the glance, and checks r again. Only m tells
+// which of its requests are acknowledgments.
 func recheck(ctx context.Context, r *executor.Result, m history.Profile) {
+	x := newTraffic(r.Requests, worklog.Tasks(r.History), redact.FromProcess())
+	r.AddEvents(x.acknowledgments(kindsIn(m.Work.Tasks.AfterTask)))
 	r.Scenario.Probe.Profile = m
 	workload.Recheck(ctx, r, m)
 }

@@ -40,7 +40,7 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 		Script:       g.play,
 		Line:         g.noteLine,
 		Request:      g.noteRequest,
-		Event:        func(e history.Event) { g.tasks.log.Add(e) },
+		Event:        g.tasks.add,
 		LoadLine:     g.readLoad,
 		LoadMustWait: g.loadMustWait,
 		Complete:     g.completeHistory,
@@ -86,6 +86,8 @@ type group struct {
 	tasks taskTracker
 	// load is the state of the user's --load command.
 	load load
+	// drained is when the last completed drain began, or 0.
+	drained time.Duration
 	// orphanings lists the crashes during a task with which the step Requeue begins; see requeue.go.
 	orphanings []orphaning
 	// orphan is the ID of the latest orphan, shortened as in the log of requests. It is set only while
@@ -104,6 +106,8 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 		return nil, err
 	}
 	g := &group{Group: replicas, app: app, probe: replicas.Probe(), lease: Params(s).TTL}
+	g.tasks.beginnings = map[string][]string{}
+	g.tasks.printed = map[string]string{}
 	m := g.probe.Profile.Work
 	either := app.Task
 	g.tasks.beginPattern = regexp.MustCompile(app.Task)

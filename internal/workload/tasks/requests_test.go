@@ -204,7 +204,7 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 	} {
 		x := record(c.each).traffic()
 		when := func(events history.Events) int {
-			if i := slices.IndexFunc(events, func(e history.Event) bool { return e.Task == "4" }); i >= 0 {
+			if i := slices.IndexFunc(events, func(e history.Event) bool { return e.Task == "4" && !e.NotApplied }); i >= 0 {
 				return int(events[i].Time().Milliseconds())
 			}
 			return 0
@@ -230,6 +230,60 @@ func TestAcknowledgmentsAreLearnedWithoutFaults(t *testing.T) {
 	}).traffic()
 	if got := x.acknowledgments(kindsIn(m.AfterTask)); len(got) != len(x.runs) {
 		t.Errorf("got the acknowledgments %v for %d tasks", got, len(x.runs))
+	}
+}
+
+// Only the leader, c0, does maintenance. That is no part of an acknowledgment, or c1 would never be seen
+// to acknowledge a task.
+func TestMaintenanceIsNoAcknowledgment(t *testing.T) {
+	r := record(func(r *recording) {
+		r.send(601, "DELETE job ID -> OK")
+		r.send(900, "VACUUM jobs -> OK")
+	})
+	r.id = 3
+	r.events = append(r.events, history.Event{Client: 1, Op: history.OpStart},
+		history.Event{At: int64(r.at(0)), Client: 1, Op: history.OpTask, Phase: history.Invoke, Task: "77"},
+		history.Event{At: int64(r.at(300)), Client: 1, Op: history.OpTask, Phase: history.OK, Task: "77"})
+	r.send(301, "DELETE job 77 -> OK").Client = 1
+	if got := r.traffic().acknowledgingKinds(); !slices.Equal(got, []string{"DELETE: job #"}) {
+		t.Errorf("got the kinds %q", got)
+	}
+}
+
+func TestUnusualAcknowledgmentsAreRecorded(t *testing.T) {
+	// Each case sends requests after the task 7 has begun. That task never ends.
+	for name, c := range map[string]struct {
+		ack  string
+		then func(*recording)
+		want int
+	}{
+		"by its ID":               {"ZREM leased ID -> 1", func(r *recording) { r.send(601, "ZREM leased ID -> 1") }, 1},
+		"with a handle":           {"XACK jobs 10ID -> 1", func(r *recording) { r.send(601, "XACK jobs 10ID -> 1") }, 1},
+		"of another task":         {"ZREM leased ID -> 1", func(r *recording) { r.send(601, "ZREM leased 6 -> 1") }, 0},
+		"of the task before":      {"XACK jobs 10ID -> 1", func(r *recording) { r.send(311, "XACK jobs 106 -> 1") }, 0},
+		"before the task's start": {"ZREM leased ID -> 1", func(r *recording) { r.send(300, "ZREM leased ID -> 1") }, 0},
+	} {
+		r := record(func(r *recording) { r.send(601, c.ack) })
+		kinds := r.traffic().acknowledgingKinds()
+		r.task(310, history.Invoke)
+		c.then(r)
+		if got := slices.DeleteFunc(r.traffic().acknowledgments(kinds), func(e history.Event) bool { return e.Task != "7" }); len(got) != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestFailedAcknowledgmentIsRecorded(t *testing.T) {
+	for _, ack := range []string{"ZREM leased ID -> 1", "XACK jobs 10ID -> 1"} {
+		x := record(func(r *recording) {
+			if q := r.send(601, ack); r.id == 4 {
+				q.Delivered, q.Answered, q.Reply = 0, 0, ""
+			}
+		}).traffic()
+		failed := slices.DeleteFunc(x.acknowledgments(x.acknowledgingKinds()), func(e history.Event) bool { return !e.NotApplied })
+		if len(failed) != 1 || failed[0].Task != "4" {
+			t.Errorf("%s: got %v", ack, failed)
+		}
 	}
 }
 

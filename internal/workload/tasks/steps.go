@@ -27,9 +27,11 @@ func (g *group) play() {
 		g.firstRun()
 	case isAssumed(g.probe.Profile):
 		g.playScript()
+		g.stopIfMisprinted()
 		g.stopIfMistaken()
 	default:
 		g.playScript()
+		g.stopIfMisprinted()
 	}
 	// ErrStuck means that no new task began or finished in time. Either the replicas are stuck, or
 	// the load stopped submitting tasks. In the first case the checker reports a violation. In the
@@ -76,8 +78,24 @@ func (g *group) awaitRecovery(victim *replica.Replica) {
 	g.drain()
 	// The last test takes long and shows no harm to a task, so a preview leaves it to the planned run.
 	if !isAssumed(g.probe.Profile) {
-		g.tryEachAlone(victim)
+		wanted := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
+		g.tryEachAlone(victim, slices.Clone(wanted))
+		g.drainAgain(wanted)
 	}
+}
+
+// drainAgain gives the tasks that have come since the first drain time to finish, so that the checker can
+// judge them too. If they do not finish soon, it restarts the given replicas, because a task may be
+// waiting for one that the script has killed.
+func (g *group) drainAgain(replicas []*replica.Replica) {
+	defer g.pauseLoad()()
+	p := g.Params()
+	if !g.poll(limits.TaskMargin(p), func(l *worklog.TaskLog) bool { return len(g.awaited(l, p, history.Forever)) == 0 }) {
+		for _, r := range replicas {
+			g.Restart(r)
+		}
+	}
+	g.drain()
 }
 
 // timeBeforeFault returns how long the replicas take tasks before the fault. Some tasks should be
@@ -383,6 +401,7 @@ func (g *group) drain() {
 	// might never end. So after this many timeouts in all, the drain gives up, and records that the
 	// probe does not count as a pass.
 	const rounds = 10
+	g.stopIfMisprinted()
 	if g.Stopped() != nil {
 		return
 	}
@@ -403,30 +422,32 @@ func (g *group) drain() {
 			idleSince = end
 			left = g.Driver().Timer(timeout)
 		}
-		awaited := l.Unfinished(m, began)
-		// With at-most-once delivery, a task whose process has died will never finish, so do not wait
-		// for it.
-		if p.Contract.Delivery == history.AtMostOnce {
-			awaited = slices.DeleteFunc(awaited, (*worklog.Task).Abandoned)
-		}
-		return len(awaited) == 0 || left() <= 0
+		return len(g.awaited(l, p, began)) == 0 || left() <= 0
 	})
+	g.drained = began
 	if !drained {
 		g.Skip("the replicas did not catch up with the load; let it submit fewer tasks, and print their IDs")
 	}
 }
 
-// tryEachAlone tests that each replica still takes tasks after the fault, unless the replica is
-// meant to stay down. It kills the replicas one by one, until the last must take tasks alone. The
+// awaited returns the unfinished tasks that were known before the given time, and that are worth waiting
+// for. Those of an earlier drain have had their time. And with at-most-once delivery, a task whose process
+// has died will never finish.
+func (g *group) awaited(l *worklog.TaskLog, p *history.Params, before time.Duration) []*worklog.Task {
+	return slices.DeleteFunc(l.Unfinished(p.Profile.Work.Tasks, before), func(t *worklog.Task) bool {
+		return t.Known < g.drained || p.Contract.Delivery == history.AtMostOnce && t.Abandoned()
+	})
+}
+
+// tryEachAlone tests that each of the survivors, which are the replicas that are running, still takes
+// tasks after the fault. It kills them one by one, until the last must take tasks alone. The
 // victim is kept for last, unless it is down, or no other replica has taken a task.
 //
 // That last test is needed because a replica that takes tasks beside others may depend on them. For
 // example, the fault has ended the thread with which c0 schedules tasks, but c0 goes on running the
 // tasks that c1 schedules.
-func (g *group) tryEachAlone(victim *replica.Replica) {
+func (g *group) tryEachAlone(victim *replica.Replica, survivors []*replica.Replica) {
 	since := g.Now()
-	// survivors lists the replicas that are still running.
-	survivors := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
 	untested := func(r *replica.Replica) bool { return r.Status().Progress <= since }
 	for len(survivors) > 1 && g.Stopped() == nil && g.Driver().Err() == nil {
 		// Allow two tasks for each replica. A healthy replica may get none, merely because the others
@@ -443,8 +464,10 @@ func (g *group) tryEachAlone(victim *replica.Replica) {
 		if i < 0 {
 			i = max(0, slices.Index(survivors, victim))
 		}
+		resume := g.pauseLoad()
 		g.awaitIdle(survivors[i])
 		g.Kill(survivors[i])
+		resume()
 		survivors = slices.Delete(survivors, i, i+1)
 	}
 	// The last replica may still get one task with the help of those that have just died, so wait for two.
@@ -456,5 +479,34 @@ func (g *group) tryEachAlone(victim *replica.Replica) {
 	finished := func(l *worklog.TaskLog) bool { return l.LastBegun(g.probe.Profile.Work.Tasks.Ends) > alone }
 	if !g.poll(timing.Beyond(limits.TaskTimeout(g.Params())), finished) && g.Stopped() == nil {
 		g.Stop(replica.ErrStuck)
+	}
+	for _, r := range survivors {
+		g.awaitAcknowledgment(r)
+	}
+}
+
+// awaitAcknowledgment lets r go on taking tasks if one of them has run again, and r has acknowledged none
+// since. A broken connection may have lost that acknowledgment. But only a later one shows that r has
+// replaced the connection. The wait ends when the checker can tell that r never does.
+func (g *group) awaitAcknowledgment(r *replica.Replica) {
+	if g.probe.Profile.Work.Tasks.AfterTask == "" {
+		return
+	}
+	var repeated time.Duration // the end of r's last task run that another has followed
+	g.Lock()
+	for _, t := range g.tasks.log.Tasks {
+		for i, run := range t.Runs {
+			if run.Process == g.tasks.log.ProcessAt(r.Index(), g.Now()) && run.To != history.Forever && i+1 < len(t.Runs) {
+				repeated = max(repeated, run.To)
+			}
+		}
+	}
+	g.Unlock()
+	left := g.Driver().Timer(timing.Beyond(limits.TaskTimeout(g.Params())))
+	for n := 0; repeated > 0 && g.Stopped() == nil && g.Driver().Err() == nil && g.lastAcknowledgment(r) < repeated; n++ {
+		if n > limits.LargestPool && left() <= 0 {
+			return
+		}
+		g.nextTaker(r)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
@@ -87,9 +88,26 @@ func (g *group) completeHistory(r *executor.Result) error {
 		r.History = withoutUnqueued(r.History)
 	}
 	x := newTraffic(r.Requests, worklog.Tasks(r.History), g.Secrets())
-	kinds := kindsIn(g.probe.Profile.Work.Tasks.AfterTask)
-	r.AddEvents(slices.Concat(x.claims(), x.acknowledgments(kinds), g.requeueClaims(x)))
+	r.AddEvents(x.claims())
+	// Read the history again with the claims, because a process may acknowledge a task that it never began.
+	x = newTraffic(r.Requests, worklog.Tasks(r.History), g.Secrets())
+	r.AddEvents(slices.Concat(x.acknowledgments(kindsIn(g.probe.Profile.Work.Tasks.AfterTask)), g.requeueClaims(x)))
 	return nil
+}
+
+// lastAcknowledgment returns when a replica last acknowledged a task, as far as the requests so far show,
+// or 0.
+func (g *group) lastAcknowledgment(r *replica.Replica) (last time.Duration) {
+	requests := g.Driver().Log(0)
+	g.Lock()
+	log := worklog.Tasks(g.tasks.events) // a copy, so that the replicas' lines need not wait for the rest
+	g.Unlock()
+	for _, e := range newTraffic(requests, log, g.Secrets()).acknowledgments(kindsIn(g.probe.Profile.Work.Tasks.AfterTask)) {
+		if e.Client == r.Index() && !e.NotApplied {
+			last = max(last, e.Time())
+		}
+	}
+	return last
 }
 
 // taskEvent returns an event for a request of the given process that concerns the task t.

@@ -1,7 +1,13 @@
 package tasks
 
 import (
+	"context"
+	"errors"
+
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -20,5 +26,16 @@ func (Workload) Takes(subject subjects.Subject) bool {
 	return subject.Application != nil && subject.Application.Task != ""
 }
 
-// NewPlayer returns a player that calls Play.
-func (Workload) NewPlayer(s workload.Setting) workload.Player { return replica.NewPlayer(s, Play) }
+// NewPlayer returns a player that calls Play. If a replica prints a wrong ID, the player's error ends the
+// whole exploration, because no finding can be trusted if the lines cannot.
+func (Workload) NewPlayer(setting workload.Setting) workload.Player {
+	return replica.NewPlayer(setting, func(
+		ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind,
+	) (*executor.Result, error) {
+		r, err := Play(ctx, app, s, backends)
+		if misprint, ok := errors.AsType[misprintError](err); ok {
+			err = workload.WrongKind(misprint.error)
+		}
+		return r, err
+	})
+}
