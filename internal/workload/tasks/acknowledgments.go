@@ -30,8 +30,8 @@ type candidate struct {
 	requests []*request
 	// failed has those that never reached the server, or were refused.
 	failed []*request
-	// named reports that the requests usually mention a task that has just ended. Such a request
-	// acknowledges only the tasks that it mentions.
+	// named reports that the requests usually mention a task that has just ended, or that such a task is
+	// usually mentioned by one. A request then acknowledges only the tasks that it mentions.
 	named bool
 	// prompt reports that the requests usually come right at the end of a task run.
 	prompt bool
@@ -92,7 +92,7 @@ func (x *traffic) acknowledgments(kinds []string) (events history.Events) {
 func (x *traffic) failedAcknowledgment(candidates []candidate, r taskRun) *request {
 	for _, c := range candidates {
 		for _, q := range c.failed {
-			own := c.named && x.mentions(q.arguments, r.task) || !c.named && c.prompt && !c.poll && q.Sent <= r.To+limits.StepSlack
+			own := c.named && x.mentions(q.arguments, r.task) || !c.named && c.prompt && !c.poll && q.comesAtEnd(r)
 			if own && q.follows(r) {
 				return q
 			}
@@ -193,9 +193,13 @@ func (x *traffic) candidateOf(kind string, ended []taskRun) candidate {
 	c := candidate{requests: succeeded(x.byKind[kind])}
 	c.failed = slices.DeleteFunc(slices.Clone(x.byKind[kind]), func(q *request) bool { return !q.failed() })
 	c.atOnce = answeredAtOnce(c.requests)
-	c.named = x.namesEndedTasks(c.requests, ended)
 	c.prompt = mostly(ended, func(r taskRun) bool {
-		return slices.ContainsFunc(c.requests, func(q *request) bool { return q.follows(r) && q.Sent <= r.To+limits.StepSlack })
+		return slices.ContainsFunc(c.requests, func(q *request) bool { return q.comesAtEnd(r) })
+	})
+	// An acknowledgment may be of the same kind as the far more frequent polls. For example, both begin
+	// with "UPDATE jobs SET state".
+	c.named = x.namesEndedTasks(c.requests, ended) || mostly(ended, func(r taskRun) bool {
+		return slices.ContainsFunc(c.requests, func(q *request) bool { return q.comesAtEnd(r) && x.mentions(q.arguments, r.task) })
 	})
 	c.poll = slices.ContainsFunc(x.byKind[kind], func(q *request) bool { return !slices.ContainsFunc(ended, q.follows) })
 	return c
@@ -203,6 +207,9 @@ func (x *traffic) candidateOf(kind string, ended []taskRun) candidate {
 
 // follows reports whether the process of r can have sent q after the end of r.
 func (q *request) follows(r taskRun) bool { return q.process == r.Process && r.earliestEnd() <= q.Sent }
+
+// comesAtEnd reports whether the process of r has sent q right at the end of r.
+func (q *request) comesAtEnd(r taskRun) bool { return q.follows(r) && q.Sent <= r.To+limits.StepSlack }
 
 // acknowledgingKinds returns the kinds of requests that could acknowledge a task. It returns nil if
 // all of them may be mere polls, because the real acknowledgment has then probably not been seen.
@@ -213,7 +220,7 @@ func (x *traffic) acknowledgingKinds() []string {
 	// yet.
 	early := ended[:(len(ended)+1)/2]
 	var kinds, heartbeats []string
-	likely := false // whether some kind is sent only by processes that have finished a task
+	likely := false // whether some kind is evidently more than a poll
 	named := false  // whether some kind mentions the tasks that have ended
 	for _, kind := range slices.Sorted(maps.Keys(x.byKind)) {
 		c := x.candidateOf(kind, ended)
@@ -229,7 +236,7 @@ func (x *traffic) acknowledgingKinds() []string {
 			heartbeats = append(heartbeats, kind)
 		default:
 			kinds = append(kinds, kind)
-			likely = likely || !c.poll
+			likely = likely || !c.poll || c.named && c.prompt
 			named = named || c.named
 		}
 	}

@@ -166,6 +166,13 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 				r.send(700, "SET offset 10ID -> OK")
 			}
 		}, 0, 6701},
+		"of the same kind as the polls": {func(r *recording) {
+			for ms := 0; ms < 300; ms += 100 {
+				r.send(ms, "UPDATE jobs SET state = running -> UPDATE 0")
+			}
+			r.send(300, "UPDATE jobs SET state = running -> ID")
+			r.send(601, "UPDATE jobs SET state = done WHERE id = ID -> UPDATE 1")
+		}, 4300, 4602},
 		"only polls and counts": {func(r *recording) {
 			r.send(100, "LLEN ready -> 4")
 			r.send(700, "LLEN ready -> 0.ID")
