@@ -25,9 +25,9 @@ MIN_IDLE_MS = 3000
 
 
 def handle(fields):
-    print(f"begin {fields['order']}", flush=True)
+    print(f"begin {fields['order']}\n", end="", flush=True)
     time.sleep(0.3)
-    print(f"end {fields['order']}", flush=True)
+    print(f"end {fields['order']}\n", end="", flush=True)
 
 
 def succeeded(future):
