@@ -132,12 +132,9 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 // is the case if l never worked, its requests show no other cause, and a possible holder ran at the
 // same time as l.
 func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Request) bool {
-	// A possible holder ran at the same time as l, and has not failed. It must also have worked,
-	// unless it is still running and so may yet work.
-	holds := func(o *lifetime) bool {
-		works := o.firstWork > 0 || o.exit.At == 0
-		return works && !o.failed() && l.overlaps(o)
-	}
+	// A possible holder ran at the same time as l, and has not failed. It need not have worked: a
+	// migration takes its lock even to find that nothing is left to do.
+	holds := func(o *lifetime) bool { return !o.failed() && l.overlaps(o) }
 	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !c.failedOtherwise(l, requests)
 }
 

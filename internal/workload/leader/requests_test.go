@@ -334,6 +334,20 @@ func TestFailsIfHeldInLaterRun(t *testing.T) {
 	}
 }
 
+// c1 fails while c0 migrates. Later it fails again, while a process that finds nothing to do has the lock.
+func TestIdleHolderKeepsJobOut(t *testing.T) {
+	h := history.Events{
+		{Op: history.OpStart}, {At: 1, Op: history.OpWork},
+		{At: 2, Client: 1, Op: history.OpStart}, {At: 3, Client: 1, Op: history.OpExit, Phase: history.Fail},
+		{At: 4, Op: history.OpExit, Phase: history.OK},
+		{At: 5, Op: history.OpStart}, {At: 6, Client: 1, Op: history.OpStart},
+		{At: 7, Client: 1, Op: history.OpExit, Phase: history.Fail}, {At: 8, Op: history.OpExit, Phase: history.OK},
+	}
+	if w := converse("orders"); !w.failsIfHeld(h, true) || !w.failsIfHeldLater(h, nil, 0) {
+		t.Error("a holder that does no work is not taken for a holder")
+	}
+}
+
 func TestLockIsWhatKeepsStandbyWaiting(t *testing.T) {
 	const poll, lock = " SELECT leader FROM nodes -> SELECT 1", " SELECT pg_try_advisory_lock(1) -> "
 	for reply, want := range map[string]int{"f": 0, "t": 1} { // the line that is the lock's
