@@ -46,6 +46,14 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 			e.Fault = &fault.Fault{Effect: fault.StoreClock, Target: fault.Store, Amount: int64(to)}
 			add(history.OpFault, history.Invoke, from, 0)
 			add(history.OpFault, history.OK, from+time.Second, 0)
+		case "latency": // until the second number, and far below any timeout
+			e.Fault = &fault.Fault{Effect: fault.Latency, Target: e.Client, Amount: int64(time.Millisecond)}
+			add(history.OpFault, history.Invoke, from, 0)
+			add(history.OpFault, history.OK, to, 0)
+		case "crash":
+			e.Fault = &fault.Fault{Effect: fault.Crash, Target: e.Client}
+			add(history.OpFault, history.Invoke, from, 0)
+			add(history.OpFault, history.OK, from, 0)
 		case "duplicate", "duplicate-lock", "rejected": // exits with an error
 			e.Held = op == "duplicate-lock"
 			e.Refused = op == "rejected"
@@ -84,6 +92,10 @@ func TestWork(t *testing.T) {
 	}{
 		{name: "a takeover", history: "0 work 1 3; 0 cut 2 9; 1 work 5 9"},
 		{name: "a takeover and back", history: "0 work 1 3; 1 work 5 6; 0 work 9 10"},
+		{name: "a quick takeover and back", history: "0 work 1 2; 1 work 2.2 2.8; 0 request 2.9; 0 work 3 5"},
+		{name: "back without asking", history: "0 work 1 2; 0 request 2.1; 1 work 2.2 2.8; 0 work 3 5", want: "c0 late-work violation"},
+		{name: "work between two usual units", history: "0 work 1 2; 1 work 2.02; 0 request 2.09; 0 work 2.1 5", want: "c0 late-work violation"},
+		{name: "back too soon", history: "0 work 1 2; 0 delay 2 3; 1 work 2.2 5; 0 request 2.99; 0 work 3", want: "c0 late-work violation"},
 		{name: "a hand-off that is read out of order", history: "0 work 1 3; 1 work 2.96 5"},
 		{name: "no fault", history: "0 work 1 5; 1 work 2 5", want: "c0 late-work violation"},
 		{name: "a late stop", history: "0 work 1 5.2; 0 cut 2 9; 1 work 5 9", want: "c0 late-work violation"},
@@ -153,6 +165,8 @@ func TestWork(t *testing.T) {
 		{name: "an advisory lock", declared: true, work: history.Work{EndsWithProcess: true}, history: "0 request 1; 0 work 1 1.2; 0 killed 1.25; 1 work 1.5 3"},
 		{name: "a failure without a fault", history: "0 work 1 3; 1 fails 2", want: "c1 replica-fails violation"},
 		{name: "a failure after a fault", history: "0 work 1 3; 1 cut 1.5 1.6; 1 fails 2"},
+		{name: "a leader gives up on a slow network", history: "0 work 1 3; 0 latency 2 9; 0 fails 3"},
+		{name: "a failure after a crash that met an exit", history: "0 work 1 3; 0 crash 3; 0 exit 3; 1 fails 4"},
 		{name: "a failure before a fault", history: "0 work 1 3; 1 fails 2; 1 cut 2.5 2.6", want: "c1 replica-fails violation"},
 		{name: "a job that fails if the lock is held", work: refuses, history: "0 work 1 3; 1 fails 2"},
 		{name: "such a job fails at work", work: refuses, history: "0 work 1 3; 0 fails 3", want: "c0 replica-fails violation"},

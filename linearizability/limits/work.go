@@ -35,7 +35,8 @@ type WorkInterval struct {
 // A new interval also begins after a gap in which the process released the lock and asked for it
 // again. For example, c0 runs one migration and releases the lock, c1 runs the second, and c0 takes
 // the lock again for the third. A release alone ends no interval, because a process that works on
-// without asking still acts as the holder.
+// without asking still acts as the holder. Not every release is recognized, so a gap in which the lock
+// has come back from another replica ends an interval too; see cameBack.
 func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 	if p.Profile == nil {
 		return nil
@@ -45,7 +46,7 @@ func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 	current := map[int]int{}              // by client: the index of its latest interval since its latest start
 	released := map[int]time.Duration{}   // by client: the time of its latest release
 	askedAgain := map[int]time.Duration{} // by client: the time of its latest release that a request followed
-	for _, e := range h {
+	for i, e := range h {
 		at := time.Duration(e.At)
 		switch e.Op {
 		case history.OpClaim:
@@ -63,6 +64,7 @@ func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 			// The previous unit may have been done before the release, and recorded after it.
 			release := askedAgain[e.Client]
 			handedOver := release > 0 && last[e.Client]-release-p.Stalled(release, last[e.Client]) < WorkSlack
+			handedOver = handedOver || cameBack(p, h, i, last[e.Client])
 			if _, works := current[e.Client]; !works || handedOver || at-last[e.Client] > longestGap {
 				current[e.Client] = len(all)
 				running := at - last[e.Client] - p.Stalled(last[e.Client], at)
@@ -80,6 +82,30 @@ func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 		}
 	}
 	return all
+}
+
+// cameBack reports whether the lock may have gone to another replica, and come back, in the gap that began
+// at the given time and ends with the unit of work h[unit]. The service then did all of this in order: it
+// stopped working, another replica worked and stopped, and the first one asked for the lock.
+func cameBack(p *history.Params, h history.Events, unit int, since time.Duration) bool {
+	client, at, usual := h[unit].Client, h[unit].Time(), longestUsualGap(p.Profile.Work)
+	if p.Profile.Work.Job || at-since <= usual || at-since-p.Stalled(since, at) <= usual {
+		return false
+	}
+	var asked, otherStopped time.Duration
+	isOthers := func(e history.Event) bool { return e.Op == history.OpWork && e.Client != client }
+	for i := unit - 1; i >= 0 && h[i].Time() > since; i-- {
+		if e := h[i]; isOthers(e) {
+			otherStopped = max(otherStopped, e.Time())
+		} else if e.Op == history.OpRequest && e.Client == client && !e.NoRenewal {
+			asked = max(asked, e.Time())
+		}
+	}
+	if otherStopped == 0 || asked == 0 || asked < otherStopped-WorkSlack {
+		return false
+	}
+	next := slices.IndexFunc(h[unit:], isOthers)
+	return next < 0 || h[unit+next].Time()-otherStopped > usual
 }
 
 // StallHidesOverlap reports whether a stall of the host may have hidden an overlap of two replicas.

@@ -45,7 +45,7 @@ func callReturns(p *timeline.Pass) {
 		if late, ok := p.Overdue(k.Client, open, p.CallLimit); ok {
 			s.Note = k.Name() + " never returns"
 			s.At = late.To
-			p.Report(s, []int{k.Began}, "has been in its %s for %s, with no fault active", k.Name(), late.Text())
+			p.Report(s, []int{k.Began}, "has been in its %s for %s, which no fault explains", k.Name(), late.Text())
 		} else if end, ok := waitsForOwnLease(p, k); ok {
 			s.Note = k.Name() + " waits for its own lease"
 			s.At = end
@@ -223,10 +223,11 @@ func ReplicaSucceeds(p *timeline.Pass) {
 		switch {
 		case e.Op == history.OpStart, e.Op == history.OpWork, e.Op == history.OpTask:
 			worked[e.Client] = e.Op != history.OpStart
-		case e.Op == history.OpExit && e.Phase == history.Info:
-			return // the replica was killed; that is a fault, so no later exit is checked
-		case e.Op != history.OpExit || len(p.Faults) > 0 && p.Faults[0].From <= at:
-			// Only exits before the first fault are checked.
+		case e.Op == history.OpFault, e.Op == history.OpExit && e.Phase == history.Info, len(p.Faults) > 0 && p.Faults[0].From <= at:
+			// This is the first sign of a fault. No one of the three is enough: p.Faults lacks the crashes of
+			// replicas, and a pause may be only in the header.
+			return
+		case e.Op != history.OpExit:
 		case e.Phase == history.OK:
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(!worked[e.Client] && mayReportHeldLock(p, &e), index.ExemptMayBeHeld):

@@ -63,9 +63,10 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 	}
 	switch {
 	case injected == nil:
-	case addsLatency(*injected) && 2*latencyOf(*injected) < limits.RequestHeadroom(t.RequestTimeout):
+	case addsLatency(*injected) && !t.HasReplicas() && 2*latencyOf(*injected) < limits.RequestHeadroom(t.RequestTimeout):
 		// Leave out latency that is too low to make a request time out, even if it delays both the
-		// request and the reply. Such a fault excuses nothing, however long it lasts.
+		// request and the reply. Such a fault excuses nothing, however long it lasts. The timeouts of an
+		// application are unknown, so for it no latency is too low.
 	case begins:
 		t.Faults = append(t.Faults, Fault{open, *injected, event, -1})
 	default: // e ends a fault

@@ -62,9 +62,9 @@ type Timeline struct {
 	Holds [][]*index.Hold
 	// Calls has the calls that a script can make. It leaves out inspects and background renewals.
 	Calls []*index.Call
-	// Faults has the faults of the run, except for latency that is too low to make a request time
-	// out. If the subject is a library, the crash of a client (OpCrash) is in this list. The crash of
-	// a replica is not, because the history records it as an exit (OpExit).
+	// Faults has the faults of the run, except for latency that is too low to make a request of a
+	// library time out. If the subject is a library, the crash of a client (OpCrash) is in this list. The
+	// crash of a replica is not, because the history records it as an exit (OpExit).
 	Faults []Fault
 
 	// Complete means that the history has a ttl, from which the time limits follow, and an event for
