@@ -118,6 +118,9 @@ type Options struct {
 	// NoRenewal, on an OpRequest, means that the request is known to have neither taken nor renewed a
 	// lease, as a read of a Kubernetes Lease is. Such a request has no TTL.
 	NoRenewal bool `json:"no_renewal,omitzero"`
+	// Conditional, on an OpWork, means that the unit is a write which the server might have turned down,
+	// as it does one with an old fencing token.
+	Conditional bool `json:"conditional,omitzero"`
 }
 
 // Failure is what is known about a call that did not succeed.
@@ -221,6 +224,7 @@ func (e *Event) misplacedField() string {
 	check("claims", e.Claims, e.Op == OpRequest)
 	check("acknowledges", e.Acknowledges, e.Op == OpRequest && !e.Claims)
 	check("no_renewal", e.NoRenewal, e.Op == OpRequest && e.TTL == 0)
+	check("conditional", e.Conditional, e.Op == OpWork)
 	check("delay", e.Delay != 0, e.Op == OpWork)
 	check("value", e.Value != 0, e.is(anyPhase, OpRead, OpWrite, OpLoad, OpStore))
 	check("not_before", e.NotBefore != 0, e.is(okOnly, OpAcquire, OpRenew, OpAsk) || e.Op == OpLost)

@@ -82,6 +82,11 @@ type Work struct {
 	// EndsWithProcess reports that the lock may be freed at once when its holder dies, as an advisory
 	// lock or a file lock is.
 	EndsWithProcess bool `json:"ends_with_process,omitempty"`
+	// GuessedRelease reports that the lock is an ordinary record, so that it is only a guess which
+	// request releases it. GuessedExpiry reports the same of the requests that renew it, and of the
+	// length of its lease. The checker never takes a guessed end of a lease for a real one.
+	GuessedRelease bool `json:"guessed_release,omitempty"`
+	GuessedExpiry  bool `json:"guessed_expiry,omitempty"`
 	// AmbiguousWork has a line for each kind of request that counts as work although its reply,
 	// such as 0, looks like a refusal.
 	AmbiguousWork string `json:"ambiguous_work,omitempty"`

@@ -35,6 +35,9 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 			for at := from; at <= max(from, to); at += 100 * time.Millisecond {
 				add(history.OpWork, history.Info, at, 0)
 			}
+		case "conditional":
+			e.Conditional = true
+			add(history.OpWork, history.Info, from, 0)
 		case "write":
 			e.Delay = to - from
 			add(history.OpWork, history.Info, from, 0)
@@ -84,6 +87,7 @@ func TestWork(t *testing.T) {
 	job, once := history.Work{Job: true}, history.Work{Job: true, Once: history.Duration(time.Second)}
 	const staleList = "0 start 0; 0 delay 1.9 4; 1 start 1; 1 work 2 3; 1 exit 3; 0 work 4 5"
 	refuses := history.Work{Job: true, FailsIfHeld: true}
+	guessed := history.Work{GuessedRelease: true, GuessedExpiry: true}
 	for _, c := range []struct {
 		name, history, want string
 		work                history.Work
@@ -115,6 +119,13 @@ func TestWork(t *testing.T) {
 		{name: "two units after a delay", history: "0 work 1 2; 0 delay 2 7; 1 work 5 9; 0 work 6 6.15", want: "c0 late-work violation"},
 		{name: "two units far apart in a delay", history: "0 work 1 2; 0 delay 2 12; 1 work 5 14; 0 work 6; 0 work 10", want: "c0 late-work violation"},
 		{name: "past its lease", history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9; 1 work 6 9", want: "c0 late-work violation"},
+		{name: "past a guessed lease", work: guessed, history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9; 1 work 6 9"},
+		{name: "past a guessed renewal", work: guessed, declared: true, history: "0 request 1; 0 work 1 4.5; 0 cut 2 9"},
+		{name: "after a guessed release", work: guessed, history: "0 request 1 3; 0 work 1 2.5; 0 request 2; 0 claim 2"},
+		{name: "a rival proves the guess", work: guessed, history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9; 2 work 4.1 9", want: "c0 late-work violation"},
+		{name: "after the release of an advisory lock", work: history.Work{GuessedExpiry: true}, history: "0 work 1 2.5; 0 claim 2", want: "c0 late-work violation"},
+		{name: "a fenced write past a known lease", history: "0 request 1 3; 0 work 1 3.9; 0 conditional 4.5; 1 work 5 9"},
+		{name: "the fence lets it through", history: "0 request 1 3; 0 work 1 3.9; 0 conditional 5.3; 1 work 5 9", want: "c0 late-work violation"},
 		{name: "within its lease", history: "0 request 1 3; 0 work 1 4; 0 cut 2 9; 1 work 6 9"},
 		{name: "perhaps renewed", history: "0 request 1 3; 0 request 2; 0 work 1 4.5"},
 		{name: "past its declared lease", declared: true, history: "0 request 1; 0 work 1 4.5; 0 cut 2 9", want: "c0 late-work violation"},

@@ -50,6 +50,9 @@ type Outcome struct {
 	// StandbyTookLock reports that a standby of an application was granted the lock after the fault
 	// had hit the leader.
 	StandbyTookLock bool `json:"standby_took_lock,omitempty"`
+	// LeadLost reports that a replica of an application worked after its lease seemed to have ended, and
+	// that no rival could be brought to ask for the lock at that time.
+	LeadLost bool `json:"lead_lost,omitempty"`
 	// Manual reports that the victim's first lease could be renewed by an explicit call.
 	Manual bool `json:"-"`
 	// Closes reports that the victim's client has a Close method.

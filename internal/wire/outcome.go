@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -37,6 +38,13 @@ func (r Request) Outcome() Outcome {
 		return Ambiguous
 	}
 	return Refused
+}
+
+// Conditional reports whether the server may turn r down because of what it has stored, as it does a write
+// with an old fencing token or version.
+func (r Request) Conditional() bool {
+	// Any call of gRPC can be refused by an error, but a put of etcd has no condition.
+	return r.refusal != nil && r.Op != "KV/Put" || strings.Contains(r.Text, " if version ")
 }
 
 // TookEffect returns when r took effect, which in a transaction is at its commit. It returns 0 unless r is known to have.

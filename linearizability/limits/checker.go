@@ -296,7 +296,7 @@ func (t Timing) CallLimit(scope FaultScope) time.Duration {
 // length of the lease is known, and the limit is the liveness timeout for such a lease. Otherwise
 // the limit is a generous constant.
 func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
-	if m.Deadline {
+	if m.Deadline && !m.Work.GuessedExpiry {
 		return NewTiming(m, max(ttl, m.Lease.D())).LivenessTimeout(ThisClient)
 	}
 	return unmeasuredTakeover
@@ -318,6 +318,24 @@ func LongestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 		return history.Forever
 	}
 	return max(ttl/2, longestUsualGap(w))
+}
+
+// LeaseEnd returns when the lease of a replica has ended at the latest, if q is its last request that may
+// have renewed the lease, or the history.OpClaim of its release. The second result is false if q does not
+// tell. The end is only a guess if p.Profile.Work says so.
+func LeaseEnd(p *history.Params, q *history.Event) (end time.Duration, ok bool) {
+	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
+	switch {
+	case q.Op == history.OpClaim:
+		return q.Time(), true
+	case q.TTL > 0: // the request states the length of its lease
+		return q.Time() + q.TTL, true
+	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
+		// At best the request was a renewal, so the lease ends at most one ttl later. If the lock's
+		// renewals were not recorded as requests, the replica might have renewed since.
+		return q.Time() + p.TTL, true
+	}
+	return 0, false
 }
 
 // FirstUnit is how long a replica may need to do a unit of work, once it has got the lock or has

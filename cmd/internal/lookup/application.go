@@ -34,8 +34,8 @@ KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
 
 --load finds the first {free-port} of each replica in {dir}/../*/port-1.
 
---ttl declares the program's lease, unless its requests state one. Work later
-than that after its last renewal is a violation, and so is work after a release.
+--ttl declares the length of the program's lease. Work after a lease has ended
+is a violation; where that end is only a guess, a rival must work beside it.
 --work matches a request as TEXT and as "TEXT -> REPLY". A write that the store
 refuses is no work, and neither is the start of an SQL transaction.
 

@@ -36,12 +36,7 @@ import (
 // An OpClaim says that a replica has taken the lock for the event's TTL, or has left it free. It has
 // nothing to do with the claim of a task.
 func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (events history.Events) {
-	releases := &releaseFinder{
-		history:         h,
-		standbyAttempts: standbyRequests(h, requests),
-		classifier:      c,
-		heldLocks:       map[process][]wire.Hold{},
-	}
+	releases := c.newReleaseFinder(h, requests)
 	stated := map[string]time.Duration{} // for each Lease, the duration that was last written to it
 	unchanged := unchangedLeases(requests)
 	for i, q := range requests {
@@ -105,16 +100,27 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 // requestEvent returns the history.OpRequest for q, with the ttl that q gives the lock, if that is known.
 func (c *classifier) requestEvent(q wire.Request) history.Event {
 	request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
-	// q.Lease is the ttl that q sets on a key. Take it for the ttl of the lock only if a pattern
-	// for the lock's requests is known. Without a pattern, any request may pass for one of the
-	// lock's, even one that sets the ttl of a cache entry.
+	// Without a pattern, any request may pass for one of the lock's, even one that sets the ttl of a cache
+	// entry.
 	//
 	// A refused request has set no ttl. For example, a leader may try SET NX before each renewal.
 	// If it is paused between the two, its lease still counts from the previous renewal.
 	if c.KnowsLock() && q.Outcome() != wire.Refused {
-		request.TTL = q.Lease
+		request.TTL = c.statedLease(q)
 	}
 	return request
+}
+
+// statedLease returns the ttl that q sets on the lock, or 0. Of a Redis command only the key counts, because
+// the lock's name may also be a value, as in "SET node:1 leader PX 1000".
+func (c *classifier) statedLease(q wire.Request) time.Duration {
+	if words := strings.Fields(q.Text); len(words) > 2 && words[0] == q.Op {
+		q.Text = words[0] + " " + words[1]
+	}
+	if !c.NamesLock(q) {
+		return 0
+	}
+	return q.Lease
 }
 
 // lateGrants returns a second history.OpRequest for each request that may have waited in the server
@@ -238,6 +244,23 @@ type releaseFinder struct {
 	heldLocks map[process][]wire.Hold
 }
 
+func (c *classifier) newReleaseFinder(h history.Events, requests []wire.Request) *releaseFinder {
+	return &releaseFinder{classifier: c, history: h, standbyAttempts: standbyRequests(h, requests), heldLocks: map[process][]wire.Hold{}}
+}
+
+// leadsByNativeLock reports whether the victim began to work while it had a native lock that a standby has
+// asked for, and took it by one of the lock's requests.
+func (c *classifier) leadsByNativeLock(h history.Events, requests []wire.Request) bool {
+	f := c.newReleaseFinder(h, requests)
+	began := first(h, history.OpWork, script.Victim)
+	for _, q := range requests {
+		if q.Client == script.Victim && q.Sent < began.Time() && q.TookEffect() > 0 && c.NamesLock(q) {
+			f.updateHolds(q)
+		}
+	}
+	return len(f.heldLocks[processAt(h, script.Victim, began.At)]) > 0
+}
+
 // isRelease reports whether q has released the lock. There are two ways to do so. Either q deletes
 // the lock's record, or q gives up the last native lock that f.heldLocks lists for its process.
 // isRelease updates f.heldLocks, so it must be called for every request, in the order of the log.
@@ -264,8 +287,8 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 }
 
 // deletedGrant returns the request that gave another replica the lease which the given release has
-// deleted, if the requests prove that. For example, c1 sends "SET job c1 NX PX 2000" and gets OK, and a
-// second later c0 sends "DEL job" and gets 1.
+// deleted, if the run proves that. For example, c1 sends "SET job c1 NX PX 2000", gets OK and begins to
+// work, and a second later c0 sends "DEL job" and gets 1. Without that work, the key might be a cache entry.
 //
 // Other grants get no history.OpClaim, because a release may go unrecognized, as in a script that also
 // wakes a waiter. The next grant would then seem to overwrite a valid lease.
@@ -291,7 +314,25 @@ func (f *releaseFinder) deletedGrant(release wire.Request, requests []wire.Reque
 	}
 	// Requests that were under way at the same time may have reached the server in either order.
 	inOrder := lastOwn < grant.Delivered && 0 < grant.Answered && grant.Answered < release.Delivered
-	return grant, inOrder && release.TookEffect() < grant.Delivered+grant.Lease
+	valid := release.TookEffect() < grant.Delivered+grant.Lease
+	return grant, inOrder && valid && beganWork(f.history, grant.Client, grant.Delivered, release.Delivered)
+}
+
+// beganWork reports whether the first unit of work of a client's process came between the two times.
+func beganWork(h history.Events, client int, from, to time.Duration) bool {
+	started := processAt(h, client, int64(from)).started
+	i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpWork && e.Client == client && e.At >= started })
+	return i >= 0 && from < h[i].Time() && h[i].Time() < to
+}
+
+// keptOut reports whether the contender asked for the lock after the given time, and did not get it: it did
+// not work in the time that a replica needs for its first unit.
+func keptOut(work history.Work, h history.Events, after time.Duration) bool {
+	works := first(h, history.OpWork, script.Contender)
+	return slices.ContainsFunc(h, func(e history.Event) bool {
+		asks := e.Op == history.OpRequest && e.Client == script.Contender && e.Time() > after+limits.WorkSlack
+		return asks && (works.At == 0 || e.Time()+limits.FirstUnit(work) < works.Time())
+	})
 }
 
 // isGrant reports whether q, which has taken effect, gave its replica a lease. It must state a lease, and

@@ -162,9 +162,7 @@ func (g *group) measure(r *executor.Result) error {
 }
 
 // measureLock finds the pattern that matches the lock's requests, and the length of the lease, and
-// stores both in g.probe.Profile. It also gives the pattern to the classifier g.requests. The length
-// of the lease is the expiry that the lock's requests ask for, such as 5000ms in Redis's "SET key
-// value NX PX 5000". If they ask for none, it is what the user declared with --ttl, or 0.
+// stores both in g.probe.Profile. It also gives the pattern to the classifier g.requests.
 func (g *group) measureLock(r *executor.Result) {
 	c := g.requests
 	m := &g.probe.Profile
@@ -185,23 +183,39 @@ func (g *group) measureLock(r *executor.Result) {
 	m.Work.LockRequests = g.ForAnyProbe(c.lockPattern(requests, polls))
 	c.SetLock(regexp.MustCompile(m.Work.LockRequests))
 	m.Work.EndsWithProcess = slices.ContainsFunc(requests, mayEndWithProcess)
-	m.Lease = g.app.TTL
 	m.Renewed = true
-	// Take the length of the lease from the last of the leader's lock requests that asks for an
-	// expiry.
+	c.measureLease(m, g.app.TTL, r, requests, polls)
+}
+
+// measureLease sets the length of the lease in m, and what is only guessed of the lock. The length is the
+// expiry that the lock's requests ask for, such as 5000ms in Redis's "SET key value NX PX 5000". But if
+// they ask for none, or it is a guess, then the length that the user has declared counts. The last two
+// arguments are those of lockPattern.
+func (c *classifier) measureLease(m *history.Profile, declared history.Duration, r *executor.Result, requests, polls []wire.Request) {
+	// Use the longest expiry. A leader may extend a short first lease, or have a shorter one for a heartbeat.
+	var stated history.Duration
 	for _, q := range requests {
-		// If no pattern was found, NamesLock is true for every request, even one that sets the
-		// expiry of a cache entry. A standby would not write such an entry, but would ask for the
-		// lock. So in that case, use q only if the standby has sent the same operation, also with an
-		// expiry.
-		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
-		ofLock := c.NamesLock(q) && (polled || m.Work.LockRequests != "")
-		if q.Client == script.Victim && q.Lease > 0 && ofLock {
-			m.Lease = history.Duration(q.Lease)
-			m.Deadline = true
+		// If no pattern was found, any request passes for the lock's, even one that sets the expiry of a
+		// cache entry. A standby would not write such an entry, but would ask for the lock. So in that
+		// case, use q only if the standby has sent the same operation, also with an expiry.
+		polled := func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op }
+		if q.Client == script.Victim && q.Lease > 0 && (c.KnowsLock() || slices.ContainsFunc(polls, polled)) {
+			stated = max(stated, history.Duration(c.statedLease(q)))
 		}
 	}
+	// A native lock expires only with a session, whose length the server is told, as in etcd and Consul.
+	// A pattern with the lock's name would miss the renewals of that session.
+	kubernetes, native := slices.ContainsFunc(requests, writesLease), c.leadsByNativeLock(r.History, r.Requests)
+	m.Work.GuessedRelease = !kubernetes && !native
+	m.Work.GuessedExpiry = !kubernetes && (!native || stated == 0 || c.KnowsLock())
+	outranked := m.Work.GuessedExpiry && declared > 0 && declared != stated
+	m.Lease, m.Deadline = declared, stated > 0 && !outranked
+	if m.Deadline {
+		m.Lease = stated
+	}
 }
+
+func writesLease(q wire.Request) bool { return leaseWrite.MatchString(q.Text) }
 
 // mayEndWithProcess reports whether q may have taken a lock that is freed at once when its holder
 // dies: a native lock, a file, or a row in a transaction that is still open. A request in an unknown
@@ -227,31 +241,35 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 		// The lock is kept in files, so its requests are file calls. It may use several files, so no
 		// single name is sure to match all of those calls.
 		return ""
-	case slices.ContainsFunc(requests, func(q wire.Request) bool { return leaseWrite.MatchString(q.Text) }):
-		// The application writes Kubernetes Leases, so match all requests on Leases.
-		return `^(get|create|update|patch|delete) leases `
+	case slices.ContainsFunc(requests, writesLease):
+		return `^(get|create|update|patch|delete) leases ` + c.contendedLeases(requests, polls)
 	case slices.ContainsFunc(polls, func(q wire.Request) bool { return isKeptWaiting(q) && lockFunction.MatchString(q.Text) }):
 		// An SQL lock function keeps the standby waiting, so match the calls of all such functions.
 		return lockFunction.String()
 	}
 	// Match the requests that contain the lock's name. Take the name to be the word that the
 	// standby sends most often, among the words that the leader sends too.
-	led := map[string]bool{}   // whether the leader has sent a word
-	counts := map[string]int{} // how often the standby has sent a word
-	name := ""                 // the best guess at the lock's name so far
+	led := map[string]bool{}     // whether the leader has sent a word
+	counts := map[string]int{}   // how often the standby has sent a word
+	declined := map[string]int{} // how often the store has turned down a kind of request of the standby
+	name := ""                   // the best guess at the lock's name so far
 	for _, q := range requests {
 		for word := range strings.FieldsSeq(q.Text) {
 			led[word] = led[word] || q.Client == script.Victim
 		}
 	}
 	for _, q := range polls {
+		kind := replica.WithoutNumbers(q.Text)
+		if outcome := q.Outcome(); outcome == wire.Refused || outcome == wire.Ambiguous {
+			declined[kind]++
+		}
 		arguments := remarkPattern.ReplaceAllString(strings.TrimPrefix(q.Text, q.Op), "")
 		for word := range strings.FieldsSeq(arguments) {
 			counts[word]++
-			// A refused request for a lease, such as a failed SET NX PX, very likely contains the
-			// lock's name. So let its words outweigh those of any other request that the standby
-			// repeats, such as a report that the standby is alive.
-			if q.Lease > 0 && q.Reply == "nil" {
+			// A request that is turned down again and again very likely contains the lock's name, and so
+			// does a single failed SET NX PX. Let their words outweigh those of any other request that the
+			// standby repeats, such as the read of a cache entry.
+			if declined[kind] > 1 || q.Lease > 0 && q.Reply == "nil" {
 				counts[word] += len(polls)
 			}
 			candidate := led[word] && isName.MatchString(word)
@@ -267,6 +285,25 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 		return ""
 	}
 	return regexp.QuoteMeta(c.secrets.String(name)) + `(\s|$)`
+}
+
+// contendedLeases returns the end of the pattern for a lock on Kubernetes. It is "" unless the leader also
+// writes a Lease that the standby never names, such as its own heartbeat. It then matches the names of
+// the other Leases.
+func (c *classifier) contendedLeases(requests, polls []wire.Request) string {
+	names := map[bool][]string{} // by whether the standby has sent the name
+	for _, q := range requests {
+		if lease := leaseWrite.FindStringSubmatch(q.Text); lease != nil && q.Client == script.Victim {
+			asked := slices.ContainsFunc(polls, func(poll wire.Request) bool { return mentions(poll.Text, lease[1]) })
+			if name := regexp.QuoteMeta(c.secrets.String(lease[1])); !slices.Contains(names[asked], name) {
+				names[asked] = append(names[asked], name)
+			}
+		}
+	}
+	if len(names) < 2 {
+		return ""
+	}
+	return "(" + strings.Join(names[true], "|") + `)(\s|$)`
 }
 
 var (

@@ -42,6 +42,7 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	// Call noteNoTakeover even after an error, because the user may still get a summary of the probes
 	// that have run.
 	e.noteNoTakeover()
+	e.noteLostLeads()
 	return err
 }
 
@@ -118,12 +119,33 @@ func MeasureCrash(
 			*m = later
 		}
 	}
+	if takeover > 0 && refutesLease(*m, crash.History, takeover) && s.Application.TTL == 0 {
+		m.Lease, m.Deadline = 0, false
+	}
 	// If there was no takeover, the lock counts as permanent, which means that it never expires. Later
 	// probes still need m.Takeover to time their waits, so use the length of a lease for it.
 	m.Takeover = cmp.Or(takeover, max(s.TTL, m.Lease))
 	m.Permanent = takeover == 0
 	m.Lease = cmp.Or(m.Lease, m.Takeover)
 	return crash, nil
+}
+
+// refutesLease reports whether the history h of a crash, with the given time of its takeover, shows that the
+// guessed length of the lease in m is wrong. The standby got the lock much sooner, or was still kept out later.
+func refutesLease(m history.Profile, h history.Events, takeover history.Duration) bool {
+	if !m.Deadline || !m.Work.GuessedExpiry {
+		return false
+	}
+	var renewed time.Duration
+	for _, e := range h {
+		if e.Client == script.Victim && e.Op == history.OpExit {
+			break
+		}
+		if e.Client == script.Victim && e.Op == history.OpRequest {
+			renewed = e.Time()
+		}
+	}
+	return takeover.D() < limits.ShortestRenewedLease(m.Lease.D()) || keptOut(m.Work, h, renewed+m.Lease.D())
 }
 
 // crashProbe returns the probe that measures the takeover, with the profile m.
@@ -351,9 +373,9 @@ func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Req
 func (e *planner) noteLease(calm *executor.Result) {
 	const what = "work after the end of the lease"
 	m := e.Profile
-	p := calm.Params
+	p := Params(calm.Scenario)
 	declared := e.Subject.Application.TTL
-	// If the requests state the length of the lease, that length overrides --ttl. Tell the user if
+	// If the length of the lease is known from the requests, that length overrides --ttl. Tell the user if
 	// the two differ.
 	if m.Deadline && declared > 0 && declared != m.Lease {
 		e.Note(fmt.Sprintf("the program's requests state a lease of %s, which counts in place of --ttl %s", m.Lease, declared))
@@ -417,5 +439,19 @@ func (e *planner) noteNoTakeover() {
 	}
 	if len(faults) > 0 {
 		e.NoteNotTested("a takeover during "+strings.Join(faults, ", "), "no standby took over, so no two replicas could overlap")
+	}
+}
+
+// noteLostLeads tells the user in which probes late work could be neither proved nor ruled out.
+func (e *planner) noteLostLeads() {
+	var names []string
+	for _, x := range e.Selected() {
+		if x.Ran() && x.Result().Outcome.LeadLost {
+			names = append(names, x.Probe().Name())
+		}
+	}
+	if len(names) > 0 {
+		e.NoteNotTested("work after the lease seemed to end, in "+strings.Join(names, ", "),
+			"no other replica could be made to ask for the lock in that time")
 	}
 }

@@ -31,6 +31,11 @@ import (
 // profile in the result's Scenario.Probe. That profile lacks the time of a takeover, which only a run
 // with a crash can show.
 func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error) {
+	return play(ctx, app, s, backends, nil)
+}
+
+// play is like Play. If l is not nil, it also brings in a rival to follow that lead; see rival.go.
+func play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *lead) (*executor.Result, error) {
 	g, err := newGroup(app, s)
 	if err != nil {
 		return nil, err
@@ -38,7 +43,7 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 	r, err := g.Play(ctx, backends, replica.Hooks{
 		Classifier: g.requests.Classifier,
 		ClassOf:    g.requests.classOf,
-		Script:     g.play,
+		Script:     func() { g.play(l) },
 		Line:       g.lineOp,
 		Request:    g.noteRequest,
 		Complete:   g.addLeases,
@@ -70,6 +75,8 @@ type group struct {
 	lease time.Duration
 	// This classifier decides which requests are work, and which are the lock's requests.
 	requests *classifier
+	// rival is nil unless the run follows a lead.
+	rival *rival
 }
 
 // newGroup returns the group for the probe of s. It returns an error if the application cannot run
@@ -97,11 +104,14 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	return g, replica.Validate(*g.probe, Starting, Takeover, Leader, Standby, replica.Server)
 }
 
-// play plays the script of the probe.
-func (g *group) play() {
-	if g.Measures() {
+// play plays the script of the probe, and follows the lead l if that is not nil.
+func (g *group) play(l *lead) {
+	switch {
+	case g.Measures():
 		g.firstRun()
-	} else {
+	case l != nil:
+		g.playWithRival(*l)
+	default:
 		g.playScript()
 	}
 }
@@ -122,10 +132,11 @@ func (g *group) noteRequest(q wire.Request) bool {
 		// Do not wait for the transaction of q to commit. After a rollback, withoutFalseWork removes the
 		// unit again.
 		g.Replicas()[q.Client].Note(history.Event{
-			At:     int64(q.Sent),
-			Op:     history.OpWork,
-			Phase:  history.Info,
-			Detail: q.Text + replica.Arrow + q.Reply,
+			At:      int64(q.Sent),
+			Options: history.Options{Conditional: q.Conditional()},
+			Op:      history.OpWork,
+			Phase:   history.Info,
+			Detail:  q.Text + replica.Arrow + q.Reply,
 		})
 	}
 	return true
@@ -163,6 +174,9 @@ func (g *group) addLeases(r *executor.Result) error {
 	// lock held then. So look for such exits in every run.
 	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
 		w.FailsIfHeld = true
+	}
+	if g.rival != nil {
+		hideRivalDelay(r.Requests)
 	}
 	c.markExits(r.History, r.Requests)
 	c.addDelays(r.History, r.Requests)

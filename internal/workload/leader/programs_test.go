@@ -28,7 +28,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// An elector is a service whose standbys ask so rarely that a leader's mistakes overlap with nobody's work.
+// An elector is a service whose standbys ask so rarely that a leader's mistakes overlap only with the work of a
+// rival that the probe brings in.
 type elector struct {
 	// take is SET, which states the lease, or TAKE, which does not.
 	take string

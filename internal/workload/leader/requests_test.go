@@ -100,20 +100,26 @@ func TestDeletedGrant(t *testing.T) {
 		"a standby sets the ttl":   {[]string{asks, "1 pexpire job 9 -> :1", deletes}, 0},
 		"another key":              {[]string{asks, "1 set x:job b nx px 9 -> +OK", deletes}, 0},
 		"an expired lease":         {[]string{asks, takes, deletes}, 0},
+		"a cache entry":            {[]string{asks, takes, deletes}, 0},
 	} {
 		w := converse("tick", c.lines...)
 		w.SetLock(regexp.MustCompile("job"))
 		requests := w.log.Since(0)
 		for i := range requests {
-			requests[i].Answered = requests[i].Delivered
+			q := &requests[i]
+			q.Sent, q.Delivered, q.Answered = 10*q.Sent, 10*q.Delivered, 10*q.Delivered
 			if name == "an expired lease" {
 				requests[i].Lease = min(requests[i].Lease, 1)
 			}
 		}
+		h := history.Events{{At: 25, Client: 1, Op: history.OpWork}}
+		if name == "a cache entry" {
+			h = nil
+		}
 		var got time.Duration
-		for _, e := range w.leaseEvents(nil, requests) {
+		for _, e := range w.leaseEvents(h, requests) {
 			if e.Op == history.OpClaim && e.Client == 1 && e.TTL > 0 {
-				got = e.Time()
+				got = e.Time() / 10
 			}
 		}
 		if got != c.want {

@@ -72,7 +72,8 @@ func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	// replica leads. The victim might wrongly release that leader's lock. The two leaders that result
 	// show only if a third replica is there to take the lock.
 	endsStandby := g.probe.Point.Step == Standby && g.probe.Fault.Impact() == fault.Kills
-	if endsStandby || g.probe.Reaction == replica.Terminated || g.probe.Reaction == comesBack {
+	needsThird := endsStandby || g.probe.Reaction == replica.Terminated || g.probe.Reaction == comesBack
+	if needsThird && g.rival == nil { // a rival is the observer too, and starts later
 		standbys = append(standbys, g.Replicas()[script.Roles-1])
 	}
 	g.startLeader(leader)
@@ -187,6 +188,7 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	// is soon over.
 	if !g.probe.Profile.Work.Job {
 		g.awaitMoment()
+		g.readyRival(f)
 		g.Until(2*replica.RestartDelay, victim.Runs) // the victim may have exited, and be about to restart
 	}
 	if !victim.Runs() || g.lostLead(victim, standbys) {

@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
@@ -11,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // Workload is the workload.Workload for an application with a leader. Its method Explore is in
@@ -27,7 +29,7 @@ func (Workload) Takes(subject subjects.Subject) bool {
 }
 
 // NewPlayer returns the workload.Player with which package explore runs probes. It calls Play for
-// each probe. If the replicas turn out to have no leader, the Player returns an error that wraps
+// each probe, and follows any lead in the result. If the replicas turn out to have no leader, the Player returns an error that wraps
 // workload.ErrWrongKind. Package explore then plays no further probes.
 func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 	return replica.NewPlayer(setting, func(
@@ -37,6 +39,36 @@ func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 		if errors.Is(err, ErrTakesTurns) {
 			err = workload.WrongKind(err)
 		}
-		return r, err
+		if err != nil || s.Probe.Profile.Work == (history.Work{}) {
+			return r, err
+		}
+		return followLead(ctx, r, func(l *lead) (*executor.Result, error) { return play(ctx, app, s, backends, l) }), nil
 	})
+}
+
+// followLead returns the run that is to stand for a probe, of which r is a run. If r has a lead and accuses
+// nobody, followLead has the probe played again with a rival. That run replaces r only if it shows late
+// work, because a rival may get in the way of whatever else the script tests.
+func followLead(ctx context.Context, r *executor.Result, playWithRival func(*lead) (*executor.Result, error)) *executor.Result {
+	l := findLead(r)
+	// In Together the observer is a standby, and InTurn has the same leads.
+	if l == nil || r.Scenario.Probe.Script == replica.Together || workload.Accuses(judged(ctx, r)) {
+		return r
+	}
+	again, err := playWithRival(l)
+	if err == nil && slices.ContainsFunc(judged(ctx, again).Verdict.Symptoms, func(s verdict.Symptom) bool {
+		return s.Kind == verdict.LateWork && s.Grade == verdict.GradeViolation
+	}) {
+		return again
+	}
+	r.Outcome.LeadLost = err != nil || !rivalCameInTime(again)
+	return r
+}
+
+// judged returns a checked copy of r.
+func judged(ctx context.Context, r *executor.Result) *executor.Result {
+	checked := *r
+	checked.Outcome = new(*r.Outcome)
+	workload.Judge(ctx, &checked)
+	return &checked
 }

@@ -273,6 +273,14 @@ func LateRenewal(lease, renewEvery, workEvery time.Duration) time.Duration {
 	return (lease - renewEvery + workEvery) / 2
 }
 
+// RivalMargin is how long after the end of a lease a rival asks for the lock. The server began that lease a
+// little after the request had left the proxy, and a rival that is refused may not ask again for long.
+const RivalMargin = 20 * time.Millisecond
+
+// LeadPoll is the time between two looks at the requests of a leader, for the moment at which a rival is to
+// ask for its lock. An expiry is foreseen, so only a release is noticed this much later.
+func LeadPoll(lease time.Duration) time.Duration { return max(10*time.Millisecond, lease/200) }
+
 // SuccessorWork is how long a fault goes on after another replica has begun to work, so that an
 // overlap with the former leader is long enough to show.
 func SuccessorWork(lease time.Duration) time.Duration { return lease / 3 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -212,8 +213,10 @@ func provenLoss(p *timeline.Pass, h *index.Hold) (at time.Duration, rival *index
 	return rival.From, rival
 }
 
-// workEndsWithLease checks that no replica works after its lease has ended. Such work is wrong
-// even if no other replica happens to work at the same time.
+// workEndsWithLease checks that no replica works after its lease is known to have ended. Such work is
+// wrong even if no other replica happens to work at the same time. It does not judge a conditional
+// write, which a fence may make harmless. If the server accepts one after the work of a successor,
+// MutualExclusion reports it.
 func workEndsWithLease(p *timeline.Pass) {
 	if !p.HasReplicas() {
 		return
@@ -224,6 +227,9 @@ func workEndsWithLease(p *timeline.Pass) {
 		// itself, and by the last unit of work that was done after its end.
 		lastLate := map[time.Duration]int{} // by the end of a lease: the position of that unit in h.Units
 		for i, at := range h.Units {
+			if p.Index.Events[p.LastEvent(h.Client, at, history.OpWork)].Conditional {
+				continue
+			}
 			p.Tally.Count(index.NotExempt)
 			if ended, _ := leaseEnd(p, h.Client, at); p.WorkBegan(h, at) > ended {
 				lastLate[ended] = i
@@ -261,21 +267,15 @@ func reportLateWork(p *timeline.Pass, h *index.Hold) {
 }
 
 // leaseEnd returns the time by which a replica's lease must have ended, or Never if that is
-// unknown. It judges by the last request up to the given time that may have renewed the lease. The
+// unknown or a guess. It judges by the last request up to the given time that may have renewed the lease. The
 // second result describes how the lease ended, for use in a message.
 func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration, reason string) {
 	q := p.LastPossibleRenewal(client, at)
-	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
-	switch {
-	case q.Op == history.OpClaim: // among the requests, an OpClaim is a release
-		return q.Time(), "it had released the lock"
-	case q.TTL > 0: // the request states the length of its lease
-		return q.Time() + q.TTL, "its lease had ended"
-	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
-		// At best the request was a renewal, so the lease ends at most one ttl later. This reasoning
-		// needs renewsVisibly: if the lock's renewals were not recorded as requests, the replica might
-		// have renewed since.
-		return q.Time() + p.TTL, "its lease had ended"
+	switch end, ok := limits.LeaseEnd(&p.Params, q); {
+	case ok && q.Op == history.OpClaim && !p.Profile.Work.GuessedRelease:
+		return end, "it had released the lock"
+	case ok && q.Op == history.OpRequest && !p.Profile.Work.GuessedExpiry:
+		return end, "its lease had ended"
 	}
 	return index.Never, ""
 }
