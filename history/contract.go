@@ -41,6 +41,9 @@ const (
 	Permanent LeaseKind = "permanent"
 )
 
+// Expires reports whether a lease of the kind k ends a ttl after it was taken or renewed.
+func (k LeaseKind) Expires() bool { return k == Fixed || k == Renewed }
+
 // Validate returns an error if the kind of lease or of delivery is unknown, or if MaxClockSkew is
 // negative or more than a day.
 func (c Contract) Validate() error {
@@ -63,4 +66,16 @@ func (c Contract) String() string {
 		text += ", with clocks that differ by at most " + c.MaxClockSkew.String()
 	}
 	return text
+}
+
+// Declared returns the parts of p.Contract that the author or the user has declared.
+func (p *Params) Declared() Contract {
+	c := p.Contract
+	if p.Assumed.Lease != "" {
+		c.Lease = ""
+	}
+	if p.Assumed.Delivery != "" {
+		c.Delivery = ""
+	}
+	return c
 }

@@ -30,6 +30,9 @@ type Params struct {
 	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm,omitzero"`
 	// Contract says what kind of lock it is.
 	Contract Contract `json:"contract,omitzero"`
+	// Assumed has the parts of Contract that nobody has declared. For example, an application's lease is
+	// checked as a renewed one by default. See Declared.
+	Assumed Contract `json:"assumed,omitzero"`
 	// Promises are what the lock is checked against, besides the five rules.
 	Promises Promises `json:"promises"`
 	// Oracle is set only in Lockproof's tests of its own reference lock, and holds the further limits
@@ -150,6 +153,7 @@ func (p *Params) Validate() error {
 	err := cmp.Or(
 		p.validateKind(),
 		p.Contract.Validate(),
+		p.Assumed.Validate(),
 		p.Promises.Validate(),
 		cmp.Or(p.Profile, new(Profile)).Validate(),
 		checkDurations("", reflect.ValueOf(*p), Forever),

@@ -277,8 +277,7 @@ func mostCertain(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, 
 
 // missingDeclaration looks for an addition to the lock's declared contract under which the rule
 // would not report the violation s. Reports suggest this declaration to the user, because the lock
-// may be working as designed. The result is the zero Contract if there is no such declaration, or
-// if the subject is an application.
+// may be working as designed. The result is the zero Contract if there is no such declaration.
 func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) history.Contract {
 	var candidates []history.Contract
 	// Perhaps the threads of a client share the lock, so that one thread is granted it while another
@@ -293,16 +292,31 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 			candidates = append(candidates, history.Contract{Lease: kind})
 		}
 	}
+	if t.HasReplicas() {
+		candidates = declarableByApplication(t, s)
+	}
 	for _, c := range candidates {
 		p := t.Strictly(ctx)
 		// Add the candidate to what the lock has declared.
 		p.Contract.Lease = cmp.Or(c.Lease, t.Contract.Lease)
 		p.Contract.SharedByThreads = c.SharedByThreads || t.Contract.SharedByThreads
-		if !t.HasReplicas() && !slices.ContainsFunc(rule.Apply(p), func(o verdict.Symptom) bool { return alike(o, s) }) {
+		if !slices.ContainsFunc(rule.Apply(p), func(o verdict.Symptom) bool { return alike(o, s) }) {
 			return c
 		}
 	}
 	return history.Contract{}
+}
+
+// declarableByApplication returns the declarations to suggest for the symptom s of an application. There is
+// one: the lease of a job that was never seen to renew it may be meant to be fixed. That is not
+// suggested if the job outlasts its lease even without a fault.
+func declarableByApplication(t *timeline.Timeline, s verdict.Symptom) []history.Contract {
+	m := t.Profile
+	disturbed := len(t.Faults) > 0 && t.Faults[0].From <= s.At
+	if t.Assumed.Lease == "" || !m.Work.Job || m.Renewed || m.RenewEvery > 0 || !disturbed {
+		return nil
+	}
+	return []history.Contract{{Lease: history.Fixed}}
 }
 
 // likelyLeases returns the kinds of lease to suggest for a lock that declares none, in the order in
@@ -347,11 +361,11 @@ func showSymptom(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 		// keeps its description too, because that explains the verdict.
 		if p.Verdict != verdict.Unknown {
 			p.Lacks = s.Lacks
-			p.Detail = s.Detail + "; " + grounds(s, t.Contract)
+			p.Detail = s.Detail + "; " + grounds(s, t.Declared())
 		}
 		return
 	case s.Lacks != "":
-		shown.Detail += "; " + grounds(s, t.Contract) // the user has asked for limitations to fail the run
+		shown.Detail += "; " + grounds(s, t.Declared()) // the user has asked for limitations to fail the run
 	case s.Declare.Lease != "":
 		shown.Detail += fmt.Sprintf("; if the lock is meant to work this way, declare its lease %q", s.Declare.Lease)
 	case s.Declare.SharedByThreads:

@@ -261,3 +261,49 @@ func TestLateWorkCitesLastRenewal(t *testing.T) {
 		t.Errorf("got %+v, want one symptom that cites the first event", v.Symptoms)
 	}
 }
+
+func TestDeclaredLeaseOfApplication(t *testing.T) {
+	const (
+		outlasts = "0 start 0; 0 request 1 3; 0 work 1.1; 0 delay 1.5 6; 1 start 1; 1 request 4 3; 1 work 4.1 5; 0 work 6"
+		early    = "0 start 0; 0 request 1 3; 0 work 1.1; 0 delay 1.5 6; 1 start 1; 1 request 2 3; 1 work 2.1 5; 0 work 6"
+		crash    = "0 work 1 2; 0 crash 2; 0 killed 2"
+	)
+	for _, c := range []struct {
+		name, history, want string
+		lease               history.LeaseKind
+		job, renews         bool
+		end                 time.Duration
+	}{
+		{name: "a job outlasts its lease", job: true, history: outlasts, want: "late-work violation, unless fixed"},
+		{name: "a job that renews", job: true, renews: true, history: outlasts, want: "late-work violation"},
+		{name: "a job that is declared to renew", lease: history.Renewed, job: true, history: outlasts, want: "late-work violation"},
+		{name: "a fixed lease runs out", lease: history.Fixed, job: true, history: outlasts, want: "stale-holder limitation"},
+		{name: "a fixed lease is taken early", lease: history.Fixed, job: true, history: early, want: "late-work violation"},
+		{name: "no declaration would allow that", job: true, history: early, want: "late-work violation"},
+		{name: "a fixed lease that is renewed", lease: history.Fixed, job: true, renews: true, history: outlasts, want: "late-work violation"},
+		{name: "a broken connection", lease: history.Connection, history: "0 work 1 3; 0 cut 2 2.1; 1 work 2.2 9", want: "stale-holder limitation"},
+		{name: "it is never noticed", lease: history.Connection, history: "0 work 1 8; 0 cut 2 2.1; 1 work 2.2 9", want: "late-work violation"},
+		{name: "a sound connection", lease: history.Connection, history: "0 work 1 3; 1 work 2.2 9", want: "late-work violation"},
+		{name: "a permanent lease is left", lease: history.Permanent, history: crash, end: time.Minute, want: "stuck limitation"},
+		{name: "an undeclared one", history: crash, end: time.Minute, want: "stuck violation"},
+		{name: "nobody works without a fault", lease: history.Permanent, history: "0 work 1 2", end: time.Minute, want: "stuck violation"},
+	} {
+		h, _ := workHistory(t, c.history)
+		lease := history.Duration(3 * time.Second)
+		work := history.Work{Every: history.Duration(100 * time.Millisecond), Job: c.job, GuessedExpiry: true}
+		p := history.Params{TTL: lease.D(), End: c.end, Profile: &history.Profile{Lease: lease, Takeover: lease, Renewed: c.renews, Work: work}}
+		if p.Contract.Lease = c.lease; c.lease == "" {
+			p.Contract.Lease, p.Assumed.Lease = history.Renewed, history.Renewed
+		}
+		var got []string
+		for _, s := range Check(t.Context(), p, h).Symptoms {
+			got = append(got, fmt.Sprintf("%s %s", s.Kind, s.Grade))
+			if s.Declare.Lease != "" {
+				got = append(got, "unless "+string(s.Declare.Lease))
+			}
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}

@@ -124,7 +124,7 @@ func (v *view) addProbes(probes []*executor.Result) []table {
 		if p.Status == executor.ProbeUnknown && len(first.Rows) == 0 {
 			first.add("-", p.Name+": "+c.message)
 		}
-		v.probing.Contract = cmp.Or(r.Params.Contract, v.probing.Contract)
+		v.probing.Contract = cmp.Or(r.Params.Declared(), v.probing.Contract)
 		v.probing.Probes, v.Checks = append(v.probing.Probes, p), append(v.Checks, c)
 	}
 	return []table{first, undecided}
@@ -231,7 +231,7 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 	if s.Scenario.Kind == history.KindTasks {
 		t.Title = "measured"
 		length := when(m.Work.Tasks.Ends, "each takes up to "+show(m.Work.Tasks.Length))
-		t.add("tasks", clauses(string(declared.Delivery), "at most "+show(m.Work.Every)+" apart", length))
+		t.add("tasks", clauses(cmp.Or(string(declared.Delivery), string(history.AtLeastOnce)+" by default"), "at most "+show(m.Work.Every)+" apart", length))
 		if m.Takeover > 0 {
 			t.add("crash", "the interrupted task "+cmp.Or(when(m.Permanent, "did not begin again"), "began again after "+show(m.Takeover)))
 		}
@@ -241,6 +241,9 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 		kind := cmp.Or(when(m.Work.Once > 0, "a job that works only once"), when(m.Work.Job, "a job"), "a service")
 		lease := cmp.Or(when(m.Deadline, show(m.Lease)+", as its requests state"), when(a.TTL > 0, show(a.TTL)+", as --ttl declares"))
 		pattern := strings.TrimSpace(m.Work.LockRequests)
+		if a.Lease != "" {
+			t.add("declared", declared.String())
+		}
 		t.add("work", fmt.Sprintf("%s; starts in %s, at most %s between units", kind, show(m.Work.Startup), show(m.Work.Every)))
 		t.add("lease", clauses(cmp.Or(lease, "not stated in any request"), takeover, when(m.Permanent, "nobody took over after a crash")))
 		t.add("lock", cmp.Or(when(pattern != "", "the requests that match "+pattern), "all requests but work"))

@@ -168,7 +168,7 @@ func (e *entry) grounds() string {
 	if e.Symptom.Lacks != "" {
 		parts = append(parts, "lacks "+e.Symptom.Lacks)
 	}
-	if c := e.Run.Params.Contract; c != (history.Contract{}) {
+	if c := e.Run.Params.Declared(); c != (history.Contract{}) {
 		parts = append(parts, "declares "+c.String())
 	}
 	if e.Grade != verdict.GradeLimitation || len(parts) == 0 {

@@ -24,9 +24,11 @@ type Application struct {
 	Task     string           `json:"task,omitempty"`
 	Done     string           `json:"done,omitempty"`
 	Delivery history.Delivery `json:"delivery,omitempty"`
-	// TTL declares how long the program's lease lasts after a request of its lock. If it is 0, the lease is checked
+	// TTL declares how long the program's lease lasts after a request of its lock. If it is 0, the length is known
 	// only if those requests state it. With tasks, it is how long that of a dead replica may wait.
 	TTL history.Duration `json:"ttl,omitzero"`
+	// Lease declares the kind of the lease of a program with a leader. A kind that expires needs a TTL.
+	Lease history.LeaseKind `json:"lease,omitempty"`
 	// MaxClockSkew, if positive, declares how far the wall clocks of the program's hosts may differ.
 	MaxClockSkew history.Duration `json:"max_clock_skew,omitzero"`
 	// Setup and Load are optional commands for sh. Setup runs before the replicas of each probe start, and Load
@@ -40,7 +42,7 @@ type Application struct {
 
 // Contract returns what the user has declared about the program.
 func (a *Application) Contract() history.Contract {
-	return history.Contract{MaxClockSkew: a.MaxClockSkew, Delivery: a.Delivery}
+	return history.Contract{Lease: a.Lease, MaxClockSkew: a.MaxClockSkew, Delivery: a.Delivery}
 }
 
 var variableName = regexp.MustCompile(`^[A-Za-z_][\w.-]*(=|$)`)
@@ -52,6 +54,9 @@ func (a *Application) Validate() error {
 	}
 	if a.TTL < 0 {
 		return fmt.Errorf("the application's ttl is %s and must not be negative", a.TTL)
+	}
+	if a.Lease.Expires() && a.TTL == 0 && a.Task == "" {
+		return fmt.Errorf("--lease %s needs the length of the lease; give it with --ttl", a.Lease)
 	}
 	if _, err := regexp.Compile(a.Work); err != nil {
 		return fmt.Errorf("the pattern of work: %w", err)
@@ -71,6 +76,8 @@ func (a *Application) validateTasks() error {
 		return errors.New("--work is for a program with a leader, and --task for one whose replicas take turns; give one of them")
 	case a.Task == "" && (a.Done != "" || a.Delivery != ""):
 		return errors.New("--done and --delivery need --task")
+	case a.Task != "" && a.Lease != "":
+		return errors.New("--lease is for a program with a leader; with --task, --delivery says what a fault may do to a task")
 	}
 	return cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done))
 }

@@ -126,7 +126,10 @@ func applicationLine(a *subjects.Application) (line string) {
 	for _, variable := range a.Env {
 		line += " --env " + humanize.ShellQuote(variable)
 	}
-	for _, flag := range [][2]string{{"work", a.Work}, {"task", a.Task}, {"done", a.Done}, {"delivery", string(a.Delivery)}, {"setup", a.Setup}, {"load", a.Load}} {
+	for _, flag := range [][2]string{
+		{"work", a.Work}, {"task", a.Task}, {"done", a.Done}, {"delivery", string(a.Delivery)}, {"lease", string(a.Lease)},
+		{"setup", a.Setup}, {"load", a.Load},
+	} {
 		if flag[1] != "" {
 			line += " --" + flag[0] + " " + humanize.ShellQuote(flag[1])
 		}

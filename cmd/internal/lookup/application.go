@@ -36,6 +36,7 @@ KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
 
 --ttl declares the length of the program's lease. Work after a lease has ended
 is a violation; where that end is only a guess, a rival must work beside it.
+--lease declares its kind. Harm that this kind cannot prevent is a limitation.
 --work matches a request as TEXT and as "TEXT -> REPLY". A write that the store
 refuses is no work, and neither is the start of an SQL transaction.
 
@@ -56,6 +57,7 @@ func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Task, "task", "", "like --work, a `regexp` for the beginning of a task; its group is the task's ID")
 	fl.StringVar(&f.Done, "done", "", "like --task, a `regexp` for the end of a task")
 	fl.StringVar((*string)(&f.Delivery), "delivery", "", "the `guarantee` for an interrupted task: at-least-once (default) or at-most-once")
+	fl.StringVar((*string)(&f.Lease), "lease", "", "the `kind` of the program's lease: fixed, renewed, connection or permanent")
 	fl.DurationVar((*time.Duration)(&f.MaxClockSkew), "max-clock-skew", 0, "how far the wall clocks of the program's hosts may differ, if it needs synchronized clocks")
 	fl.StringVar(&f.Setup, "setup", "", "a shell `command` that prepares the server for the program")
 	fl.StringVar(&f.Load, "load", "", "a shell `command` that gives the program work; it is repeated when it exits")
@@ -70,6 +72,8 @@ func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
 		return fmt.Errorf("%s takes no argument, but got %q; a program follows --", cmd.CommandPath(), args[0])
+	case len(args) == 0 && changed("lease"):
+		return errors.New("--lease describes a program after --; a library declares its lease in its adapter")
 	case len(args) == 0 && changed("max-clock-skew"):
 		return errors.New("--max-clock-skew describes a program after --; a library declares max_clock_skew in its adapter")
 	case changed("max-clock-skew") && f.MaxClockSkew <= 0:

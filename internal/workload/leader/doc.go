@@ -34,10 +34,11 @@
 //	exits.go      whether a replica has failed only because the lock was held
 //	turns.go      whether the replicas take turns, and so have no leader
 //
-// The remaining three files connect the package to package explore, which schedules the probes and
+// The remaining files connect the package to package explore, which schedules the probes and
 // reports the findings. No other file may read the checker's verdicts.
 //
 //	workload.go   the workload.Workload
 //	plan.go       measures the application, and chooses its probes
+//	plan_contract.go   compares the declared kind of lease with the measurement
 //	name.go       the mechanisms and titles of findings
 package leader

@@ -66,7 +66,7 @@ func (g *group) deliverAndCutOff(deliver func()) {
 	contender := g.Replicas()[script.Contender]
 	m := g.probe.Profile
 	lease := g.lease
-	if g.Params().Contract.Lease == "" {
+	if !g.Params().Contract.Lease.Expires() {
 		// The lease is unknown, and its substitute may be much too long.
 		lease = min(lease, m.Takeover.D())
 	}

@@ -466,6 +466,20 @@ func renewalInterval(h history.Events, client int, began, last int64) history.Du
 	return history.Duration(max(longest, last-previous))
 }
 
+// extendsLease reports whether the victim was seen to extend its lease between its first and its last unit of
+// work, at the times "began" and "last". Either a request stated a new expiry, or the contender was still kept
+// out after a whole lease. The events are those that leaseEvents has returned for the history h.
+func extendsLease(m history.Profile, h, events history.Events, began, last int64) bool {
+	rivalWorks := first(h, history.OpWork, script.Contender).At
+	return slices.ContainsFunc(events, func(e history.Event) bool {
+		if e.Op != history.OpRequest || e.At <= began || e.At >= last {
+			return false
+		}
+		outlasts := m.Lease > 0 && e.At > began+int64(m.Lease) && (rivalWorks == 0 || rivalWorks > last)
+		return e.Client == script.Victim && e.TTL > 0 || e.Client == script.Contender && outlasts && e.Time()+limits.FirstUnit(m.Work) < time.Duration(last)
+	})
+}
+
 // first returns the first event in h that has the given operation and client, or the zero Event if
 // there is none.
 func first(h history.Events, op history.Op, client int) history.Event {

@@ -134,6 +134,8 @@ func (g *group) measure(r *executor.Result) error {
 	work.Every = every
 	work.Startup = history.Duration(began - first(r.History, history.OpStart, victim.Index()).At)
 	work.Ready = max(work.Startup, history.Duration(asked.At-first(r.History, history.OpStart, contender.Index()).At))
+	// A service is taken to renew its lease, unless the user says otherwise.
+	m.Renewed = !work.Job && g.app.Lease != history.Fixed || extendsLease(*m, r.History, events, began, last)
 	work.AmbiguousWork = g.Secrets().String(c.Learned())
 	work.FailsIfHeld = c.failsIfHeld(r.History, r.Requests, work.Job)
 
@@ -183,7 +185,6 @@ func (g *group) measureLock(r *executor.Result) {
 	m.Work.LockRequests = g.ForAnyProbe(c.lockPattern(requests, polls))
 	c.SetLock(regexp.MustCompile(m.Work.LockRequests))
 	m.Work.EndsWithProcess = slices.ContainsFunc(requests, mayEndWithProcess)
-	m.Renewed = true
 	c.measureLease(m, g.app.TTL, r, requests, polls)
 }
 

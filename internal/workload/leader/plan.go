@@ -38,6 +38,7 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	if err := e.MeasureApplication(ctx, e.previewAndMeasureCrash); err != nil {
 		return err
 	}
+	e.checkDeclaration()
 	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
 	// Call noteNoTakeover even after an error, because the user may still get a summary of the probes
 	// that have run.
@@ -70,7 +71,7 @@ func (e *planner) preview() {
 	m.Takeover = history.Duration(p.TTL)
 	probes, _ := probesOfFirstRun(e.Calm)
 	probes = append(replica.CalmProbes(), probes...)
-	if p.Contract.Lease == "" {
+	if !p.Contract.Lease.Expires() {
 		e.PreviewWith(slices.DeleteFunc(probes, func(p script.Probe) bool { return !racesAtStart(p) }), m)
 		return
 	}
@@ -98,7 +99,7 @@ func MeasureCrash(
 	//
 	// There is no second try for a job, because the probes of a job do not wait for its standbys to be
 	// ready.
-	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
+	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock && crash.Params.Contract.Lease != history.Permanent
 	if mayNotBeReady && strict {
 		// With --strict, the missed takeover is reported as a violation even if a later crash has a
 		// takeover. Play the same crash once more, because that violation is confirmed only if it
@@ -381,7 +382,7 @@ func (e *planner) noteLease(calm *executor.Result) {
 		e.Note(fmt.Sprintf("the program's requests state a lease of %s, which counts in place of --ttl %s", m.Lease, declared))
 	}
 	switch {
-	case statesEveryLease(calm.History):
+	case statesEveryLease(calm.History), p.Contract.Lease != "" && p.Contract.Lease != history.Renewed:
 	case m.RenewEvery == 0:
 		e.NoteNotTested(what, "the leader was not seen to renew its lock. "+
 			"If that ends with a connection or a process, there is no lease; "+

@@ -103,7 +103,7 @@ func spoilsProfile(calm *executor.Result) bool {
 	m := calm.Scenario.Probe.Profile
 	// A stall can make the time between renewals seem longer than the lease. The checker would then
 	// assume that some renewals go unseen, and would not look for work after the end of the lease.
-	known := calm.Params.Contract.Lease == history.Renewed
+	known := calm.Params.Contract.Lease.Expires()
 	hidesRenewals := known && m.RenewEvery.D() >= calm.Params.TTL && workload.Stalled(calm)
 	// The time of a start has nothing to do with the lease. A JVM's compiler threads keep two cores busy
 	// while it starts, so its whole start counts as a stall, however idle the host is.

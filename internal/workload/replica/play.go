@@ -275,28 +275,33 @@ func markTimeouts(h history.Events, requests []wire.Request, lease time.Duration
 // out those that are known only after the run, such as the time of its end and its stalls. A
 // workload calls Params with its own kind of run, in the function that it passes to NewGroup.
 //
-// The result's TTL is the ttl that the application's requests state, as in "SET lock id PX 5000".
-// Failing that, it is the one that the user declared with --ttl. If neither is known, the result's
-// Contract says that the lock has no lease. TTL is then the ttl parameter, because a probe still
-// needs some duration from which to derive its waits and time limits.
+// The result's TTL is the ttl that the profile has from the application's requests, as in "SET lock id
+// PX 5000", or else the one that the user declared with --ttl. Such a lease is assumed to be renewed,
+// unless the user has declared its kind. If neither ttl is known, TTL is the ttl parameter, because a
+// probe still needs some duration from which to derive its waits and time limits.
 func Params(kind history.Kind, s scenario.Scenario, ttl history.Duration) history.Params {
 	m := s.Probe.Profile
 	contract := history.Contract{}
 	if s.Application != nil {
 		contract = s.Application.Contract()
 	}
+	var known history.Duration
 	switch {
-	case m.Deadline: // the application's requests state the lease
-		ttl = m.Lease
-		contract.Lease = history.Renewed
-	case s.Application != nil && s.Application.TTL > 0:
-		ttl = s.Application.TTL
-		contract.Lease = history.Renewed
+	case m.Deadline:
+		known = m.Lease
+	case s.Application != nil:
+		known = s.Application.TTL
+	}
+	ttl = cmp.Or(known, ttl)
+	var assumed history.Contract
+	if known > 0 && contract.Lease == "" {
+		contract.Lease, assumed.Lease = history.Renewed, history.Renewed
 	}
 	return history.Params{
 		Kind:           kind,
 		TTL:            ttl.D(),
 		Contract:       contract,
+		Assumed:        assumed,
 		Clients:        script.Roles,
 		Profile:        &m,
 		Strict:         s.Probe.Strict,

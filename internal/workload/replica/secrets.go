@@ -68,6 +68,7 @@ func WithoutSecrets(a *subjects.Application) *subjects.Application {
 		Done:         a.Done,
 		Delivery:     a.Delivery,
 		TTL:          a.TTL,
+		Lease:        a.Lease,
 		MaxClockSkew: a.MaxClockSkew,
 		Setup:        mask(a.Setup),
 		Load:         mask(a.Load),

@@ -60,7 +60,9 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 // be much longer than the lease. For example, a queue may look for expired leases only once a minute.
 func Params(s scenario.Scenario) history.Params {
 	p := replica.Params(history.KindTasks, s, s.TTL)
-	p.Contract.Delivery = cmp.Or(s.Application.Delivery, history.AtLeastOnce)
+	if p.Contract.Delivery == "" {
+		p.Contract.Delivery, p.Assumed.Delivery = history.AtLeastOnce, history.AtLeastOnce
+	}
 	if isImpatient(*s.Probe) {
 		p.LivenessTTLs = previewTTLs
 	}

@@ -249,6 +249,12 @@ func workResumes(p *timeline.Pass) {
 				if !p.Profile.Permanent && p.HalfOpenDuring(index.Span{From: last, To: at}) {
 					s.Grade = verdict.GradeWarning
 				}
+				// Any fault, such as a crash or a lost reply, may leave a permanent lease behind.
+				faulted := slices.ContainsFunc(p.Index.Events, func(e history.Event) bool { return e.Op == history.OpFault && e.Time() <= at })
+				if p.Contract.Lease == history.Permanent && faulted {
+					s.Grade = verdict.GradeLimitation
+					s.Lacks = "an expiry"
+				}
 				events := []int{
 					lastWork,
 					p.LastEvent(0, at, history.OpStart, history.OpExit),

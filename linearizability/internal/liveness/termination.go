@@ -298,10 +298,10 @@ func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 // followsLapse reports whether a stall may have let the lease of any replica run out by the time
 // "to". It considers the processes that had worked, and that ran at some time in [from, to].
 //
-// The contract must have a kind of lease. Unlike ReplicasHaveLease, followsLapse does not take
+// The contract must have a lease that expires. Unlike ReplicasHaveLease, followsLapse does not take
 // regular requests for renewals, because a job without a lease may send them as part of its work.
 func followsLapse(p *timeline.Pass, from, to time.Duration) bool {
-	return p.Contract.Lease != "" && slices.ContainsFunc(p.AllHolds(), func(h *index.Hold) bool {
+	return p.Contract.Lease.Expires() && slices.ContainsFunc(p.AllHolds(), func(h *index.Hold) bool {
 		until := to
 		later := p.Index.Events[h.Began:]
 		if i := slices.IndexFunc(later, func(e history.Event) bool { return e.Client == h.Client && e.Op == history.OpExit }); i >= 0 {

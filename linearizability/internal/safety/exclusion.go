@@ -247,7 +247,7 @@ func ExcusedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	switch {
 	case p.HasReplicas():
-		return min(serverFaultAtWork(p, h), workUnderWay(p, h))
+		return min(serverFaultAtWork(p, h), workUnderWay(p, h), declaredEnd(p, h))
 	case hasDeadline(p.Profile, h.Client):
 		// An expiry is no excuse, because the deadline should have ended the hold first.
 		return p.ServerFault(h)
@@ -270,7 +270,6 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 // A wrong clock shortens a lease only by its error. So it is no excuse if the error is so small that
 // the leader still renews in time.
 func serverFaultAtWork(p *timeline.Pass, h *index.Hold) time.Duration {
-	notice := max(p.TTL, p.Profile.RenewEvery.D()+limits.ReplicaNotice(p.TTL))
 	first := index.Never
 	shift := time.Duration(0) // the sum of the errors of the server's clock so far
 	for _, f := range p.Faults {
@@ -280,7 +279,7 @@ func serverFaultAtWork(p *timeline.Pass, h *index.Hold) time.Duration {
 				continue
 			}
 		}
-		inTime := !p.ReplicasHaveLease() || p.Running(f.To, h.To, p.Pauses(h.Client)...) <= notice
+		inTime := !p.ReplicasHaveLease() || p.Running(f.To, h.To, p.Pauses(h.Client)...) <= lossNotice(p)
 		if f.Impact() == fault.BreaksContract && f.Overlaps(h.Acquire.From, h.To) && inTime {
 			first = min(first, f.From)
 		}
@@ -289,6 +288,11 @@ func serverFaultAtWork(p *timeline.Pass, h *index.Hold) time.Duration {
 		return index.Never
 	}
 	return first
+}
+
+// lossNotice returns how long a replica may work on after it has lost the lock unawares.
+func lossNotice(p *timeline.Pass) time.Duration {
+	return max(p.TTL, p.Profile.RenewEvery.D()+limits.ReplicaNotice(p.TTL))
 }
 
 // overlapFollowsFault reports whether the replica's hold h began to overlap another hold soon enough for
@@ -357,7 +361,7 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 // h run out. A pause only makes time pass, so it does not explain why c1 takes over while the lease of
 // the paused c0 is still valid. A lease of unknown length may run out at once.
 func lapseInPause(p *timeline.Pass, h *index.Hold, pause index.Span) time.Duration {
-	if p.Contract.Lease != history.Renewed {
+	if !p.Contract.Lease.Expires() {
 		return pause.From
 	}
 	lapse := p.ReplicaLapse(h.Client, pause, h.From)

@@ -253,7 +253,9 @@ func reportLateWork(p *timeline.Pass, h *index.Hold) {
 	// For example, c0 checks its lease, and is paused before it can work. The lease ends during the
 	// pause. When c0 resumes, it does the work, and no lock could have prevented that. A server
 	// fault is no excuse, because the replica knows when its lease ends without asking the server.
-	if p.Exempts(workUnderWay(p, h) <= ended, index.ExemptMayHaveExpired) {
+	// Nor need a replica stop when a lease expires that is declared fixed.
+	expiresAsDeclared := p.LeaseKind() == history.Fixed && declaredEnd(p, h) <= ended
+	if p.Exempts(workUnderWay(p, h) <= ended || expiresAsDeclared, index.ExemptMayHaveExpired) {
 		s.Kind = verdict.StaleHolder
 		s.Grade = verdict.GradeLimitation
 		s.Lacks = lacksCancellation

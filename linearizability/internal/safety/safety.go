@@ -3,6 +3,7 @@
 // or a promise, such as a loss signal:
 //
 //   - exclusion.go: no more clients hold the lock at once than it permits.
+//   - declared.go: what an application's declared kind of lease excuses.
 //   - job.go: a job that is done only once, such as a migration, is not repeated.
 //   - tokens.go: fencing tokens rise.
 //   - notification.go: a holder that has lost the lock learns of the loss in time.

@@ -22,7 +22,7 @@ import (
 // A lease that is declared to expire counts as undeclared if the history does not give its length.
 func (p *Pass) LeaseKind() history.LeaseKind {
 	switch declared := p.Contract.Lease; {
-	case p.TTL == 0 && (declared == history.Fixed || declared == history.Renewed):
+	case p.TTL == 0 && declared.Expires():
 		return ""
 	case declared == history.Fixed && p.Profile.Renewed:
 		return history.Renewed

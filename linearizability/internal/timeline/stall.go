@@ -128,11 +128,11 @@ func (p *Pass) WorkBegan(h *index.Hold, recorded time.Duration) time.Duration {
 }
 
 // ReplicasHaveLease reports whether there is any sign that the lock of an application has a lease.
-// One sign is a kind of lease in the contract, which the workload also sets if the requests state a
+// One sign is a lease that expires in the contract, which the workload also sets if the requests state a
 // lease. The other is that the leader was seen to send requests at regular intervals, which may be
 // renewals.
 func (t *Timeline) ReplicasHaveLease() bool {
-	return t.Contract.Lease != "" || t.Profile.RenewEvery > 0
+	return t.Contract.Lease.Expires() || t.Profile.RenewEvery > 0
 }
 
 // FirstKnownLease returns the time from which a replica is known to have had the lock. It considers
@@ -191,7 +191,7 @@ func (t *Timeline) ReplicaLapse(client int, stall index.Span, at time.Duration) 
 	// the process is known to have had the lock, or from the stall if that began earlier.
 	started := t.firstPossibleLease(client, at)
 	lapse := max(started, min(stall.From, t.FirstKnownLease(client, at))) + limits.LongStall(t.TTL)
-	if t.Contract.Lease == history.Renewed { // the length is known
+	if t.Contract.Lease.Expires() { // the length is known
 		lapse = max(lapse, started+limits.ShortestFixedLease(t.TTL))
 	}
 	// A request that states a lease has renewed the lease, if it came before the lapse or before the

@@ -1,0 +1,48 @@
+package leader
+
+// This file compares the kind of lease that the user has declared with the measurement. A wrong
+// declaration would excuse real bugs, so a run that contradicts it cannot be OK.
+
+import (
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+)
+
+// checkDeclaration marks the exploration as incomplete if the measurement contradicts --lease.
+func (e *planner) checkDeclaration() {
+	if len(e.Crashes) == 0 {
+		return
+	}
+	if how := contradiction(e.Subject.Application.Lease, e.Profile, e.Crashes[len(e.Crashes)-1]); how != "" {
+		e.Incomplete = how
+		// The summary shows e.Incomplete only if there is no violation.
+		e.Notify(strings.ToUpper(how[:1]) + how[1:] + ".")
+	}
+}
+
+// contradiction says how the profile m, or the run in which the leader crashed, contradicts the declared kind
+// of lease. It returns "" if neither does.
+func contradiction(declared history.LeaseKind, m history.Profile, crash *executor.Result) string {
+	const declareExpiry = "if it expires, use --lease renewed or fixed, with --ttl"
+	var crashed time.Duration
+	for _, e := range crash.History {
+		if e.Op == history.OpExit && e.Client == script.Victim && e.Phase == history.Info {
+			// The server may learn late of the crash if the host stalls.
+			crashed = e.Time() + crash.Params.Stalled(e.Time(), crash.Params.End)
+			break
+		}
+	}
+	switch {
+	case declared == history.Fixed && m.Renewed:
+		return "the lease is declared fixed, but it was extended while it was held; use --lease renewed or connection"
+	case declared == history.Connection && (m.Permanent || keptOut(m.Work, crash.History, crashed)):
+		return "the lease is declared to end with its connection, but it outlasted a crash; " + declareExpiry
+	case declared == history.Permanent && !m.Permanent:
+		return "the lease is declared permanent, but a standby took over after a crash; " + declareExpiry
+	}
+	return ""
+}
