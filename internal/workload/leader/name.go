@@ -6,13 +6,16 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -149,11 +152,18 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return cause + " leaves nobody working"
 	case p.Fault.Impact() == fault.BreaksContract:
 		return unlocked
+	case s.Kind == verdict.StaleHolder && !p.HasFault():
+		return "The work takes longer than the lease"
+	case s.Kind == verdict.StaleHolder && r.Params.Contract.Lease == history.Connection:
+		return cause + " ends the lock during the work"
 	case s.Kind == verdict.StaleHolder:
 		return cause + " holds up the work beyond the lease"
 	case !p.HasFault():
 		return "A replica works without the lock, with no fault"
 	case p.Point.Step == Leader && s.Client != script.Victim && (p.Reaction == comesBack || p.Reaction == replica.Terminated):
+		if hitByOwnDelay(r, s) {
+			return "A leader's own delayed request lets it work without the lock"
+		}
 		return cause + " lets the former leader free its successor's lock"
 	case p.Fault.Impact() == fault.Skews, p.Fault.Effect == fault.ReplicaLag, p.Reaction == cutOff:
 		return unlocked
@@ -161,6 +171,21 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return cause + " lets two replicas work"
 	}
 	return unlocked
+}
+
+// hitByOwnDelay reports whether the overlap s began only after the delayed requests of the replica that shows it had
+// arrived. While a former leader comes back, the requests of its successor are delayed; see letBack. If the former
+// leader frees the lock, the overlap begins within that delay.
+func hitByOwnDelay(r *executor.Result, s verdict.Symptom) bool {
+	var began time.Duration
+	for _, w := range limits.WorkIntervals(&r.Params, r.History) {
+		if w.Client != s.Client && w.From <= s.At {
+			began = w.From
+		}
+	}
+	return slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
+		return q.Client == s.Client && q.Fault == fault.DelayRequest && q.Outcome() == wire.Applied && q.Delivered < began
+	})
 }
 
 // causeOf returns the fault of p as the beginning of a title, such as "A partition in a standby". The

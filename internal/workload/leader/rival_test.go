@@ -5,14 +5,17 @@ import (
 	"errors"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 const ms = time.Millisecond
@@ -141,6 +144,18 @@ func TestCrashRefutesGuessedLease(t *testing.T) {
 		takeover, _ := measureTakeover(m.Work, r.History)
 		if got := refutesLease(m, r.History, takeover); got != c.want {
 			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
+// c1 succeeds c0, and its request is delayed until 3s. c2 works beside it from before or from after that time.
+func TestTitleBlamesWhoFreedTheLock(t *testing.T) {
+	for began, want := range map[time.Duration]string{2500 * ms: "former leader", 3500 * ms: "own delayed request"} {
+		r := guessedRun(works(1, 1000*ms, 4000*ms), works(2, began, 5000*ms))
+		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: fault.Pause}, Reaction: comesBack}
+		r.Requests = []wire.Request{{Client: 1, Sent: 2000 * ms, Delivered: 3000 * ms, Reply: "1", Fault: fault.DelayRequest}}
+		if got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.LateWork, Client: 1, At: 4000 * ms}); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
