@@ -169,6 +169,7 @@ func (g *group) measureLock(r *executor.Result) {
 	c := g.requests
 	m := &g.probe.Profile
 	_, last, _ := firstWork(r.History)
+	waitedUntil := max(last, first(r.History, history.OpWork, script.Contender).At)
 	// Drop the units of work, and the requests that only maintain a connection, such as pings.
 	// IsLockRequest is true for all other requests, because the lock's pattern is not known yet.
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.IsLockRequest(q) })
@@ -178,8 +179,8 @@ func (g *group) measureLock(r *executor.Result) {
 	polls := slices.DeleteFunc(slices.Clone(requests), func(q wire.Request) bool {
 		// The standby of a job sends many other requests. It may exit, be restarted and repeat its
 		// start-up requests, and it may later run the job itself. So for a job, keep only the
-		// requests that ask for an expiry and were sent before the leader's work ended.
-		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > last)
+		// requests that ask for an expiry and were sent before the leader's work ended, or its own began.
+		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > waitedUntil)
 		return q.Client != script.Contender || incidental
 	})
 	m.Work.LockRequests = g.ForAnyProbe(c.lockPattern(requests, polls))
