@@ -39,6 +39,9 @@ const (
 
 // undeclared relies on the checker, which has checked the run again with the declaration.
 func undeclared(x *scene) string {
+	if x.run.Params.HasReplicas() {
+		return sayIf(x.Declare.Lease != "", "This is no violation with --lease %s.", x.Declare.Lease)
+	}
 	var inAdapter, inGo []string
 	if x.Declare.Lease != "" {
 		inAdapter, inGo = append(inAdapter, fmt.Sprintf("lease to %q", x.Declare.Lease)), append(inGo, "Lease")
@@ -46,7 +49,7 @@ func undeclared(x *scene) string {
 	if x.Declare.SharedByThreads {
 		inAdapter, inGo = append(inAdapter, "shared_by_threads to true"), append(inGo, "SharedByThreads")
 	}
-	return sayIf(inGo != nil && !x.run.Params.HasReplicas() && (x.Declare.Lease != history.Renewed || x.renews()),
+	return sayIf(inGo != nil && (x.Declare.Lease != history.Renewed || x.renews()),
 		"This is no violation if the adapter sets %s (in locktest, the subject's %s).",
 		strings.Join(inAdapter, " and "), strings.Join(inGo, " and "))
 }
