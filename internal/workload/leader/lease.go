@@ -325,13 +325,13 @@ func beganWork(h history.Events, client int, from, to time.Duration) bool {
 	return i >= 0 && from < h[i].Time() && h[i].Time() < to
 }
 
-// keptOut reports whether the contender asked for the lock after the given time, and did not get it: it did
-// not work in the time that a replica needs for its first unit.
-func keptOut(work history.Work, h history.Events, after time.Duration) bool {
-	works := first(h, history.OpWork, script.Contender)
-	return slices.ContainsFunc(h, func(e history.Event) bool {
+// keptOut reports whether the contender of the run r asked for the lock after the given time, and did not get
+// it: it did not work in the time that a replica needs for its first unit, not counting stalls.
+func keptOut(work history.Work, r *executor.Result, after time.Duration) bool {
+	works := first(r.History, history.OpWork, script.Contender)
+	return slices.ContainsFunc(r.History, func(e history.Event) bool {
 		asks := e.Op == history.OpRequest && e.Client == script.Contender && e.Time() > after+limits.WorkSlack
-		return asks && (works.At == 0 || e.Time()+limits.FirstUnit(work) < works.Time())
+		return asks && (works.At == 0 || works.Time()-e.Time()-r.Params.Stalled(e.Time(), works.Time()) > limits.FirstUnit(work))
 	})
 }
 

@@ -120,7 +120,7 @@ func MeasureCrash(
 			*m = later
 		}
 	}
-	if takeover > 0 && refutesLease(*m, crash.History, takeover) && s.Application.TTL == 0 {
+	if takeover > 0 && refutesLease(*m, crash, takeover) && s.Application.TTL == 0 {
 		m.Lease, m.Deadline = 0, false
 	}
 	// If there was no takeover, the lock counts as permanent, which means that it never expires. Later
@@ -131,14 +131,14 @@ func MeasureCrash(
 	return crash, nil
 }
 
-// refutesLease reports whether the history h of a crash, with the given time of its takeover, shows that the
+// refutesLease reports whether a run with a crash, with the given time of its takeover, shows that the
 // guessed length of the lease in m is wrong. The standby got the lock much sooner, or was still kept out later.
-func refutesLease(m history.Profile, h history.Events, takeover history.Duration) bool {
+func refutesLease(m history.Profile, crash *executor.Result, takeover history.Duration) bool {
 	if !m.Deadline || !m.Work.GuessedExpiry {
 		return false
 	}
 	var renewed time.Duration
-	for _, e := range h {
+	for _, e := range crash.History {
 		if e.Client == script.Victim && e.Op == history.OpExit {
 			break
 		}
@@ -146,7 +146,7 @@ func refutesLease(m history.Profile, h history.Events, takeover history.Duration
 			renewed = e.Time()
 		}
 	}
-	return takeover.D() < limits.ShortestRenewedLease(m.Lease.D()) || keptOut(m.Work, h, renewed+m.Lease.D())
+	return takeover.D() < limits.ShortestRenewedLease(m.Lease.D()) || keptOut(m.Work, crash, renewed+m.Lease.D())
 }
 
 // crashProbe returns the probe that measures the takeover, with the profile m.

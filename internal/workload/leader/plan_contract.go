@@ -39,7 +39,7 @@ func contradiction(declared history.LeaseKind, m history.Profile, crash *executo
 	switch {
 	case declared == history.Fixed && m.Renewed:
 		return "the lease is declared fixed, but it was extended while it was held; use --lease renewed or connection"
-	case declared == history.Connection && (m.Permanent || keptOut(m.Work, crash.History, crashed)):
+	case declared == history.Connection && (m.Permanent || keptOut(m.Work, crash, crashed)):
 		return "the lease is declared to end with its connection, but it outlasted a crash; " + declareExpiry
 	case declared == history.Permanent && !m.Permanent:
 		return "the lease is declared permanent, but a standby took over after a crash; " + declareExpiry

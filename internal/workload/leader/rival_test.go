@@ -142,8 +142,12 @@ func TestCrashRefutesGuessedLease(t *testing.T) {
 		m := *r.Params.Profile
 		m.Lease, m.Deadline = history.Duration(2*time.Second), true
 		takeover, _ := measureTakeover(m.Work, r.History)
-		if got := refutesLease(m, r.History, takeover); got != c.want {
+		if got := refutesLease(m, r, takeover); got != c.want {
 			t.Errorf("%s: got %t", name, got)
+		}
+		r.Params.Stalls = []history.Stall{{From: 2500 * ms, To: 9000 * ms}}
+		if name == "a longer lease" && refutesLease(m, r, takeover) {
+			t.Error("a stall between a grant and the first work is taken for a refusal")
 		}
 	}
 }
