@@ -241,7 +241,7 @@ func TestTasksUnderFaults(t *testing.T) {
 	apptest.SideBySide(t, map[string]test{
 		"correct":                {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/partition/resets,claim/1,ack/1", ""},
 		"not at most once":       {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
-		"loses a reply":          {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
+		"loses a reply":          {"pops", "", "claim/1/reset-reply", "task/crashed/task-lost"},
 		"needs a restart":        {"remembers", "", "work/0/crash/long", "task/crashed/task-lost"},
 		"may lose":               {"pops", history.AtMostOnce, "claim/1/reset-reply,work/0/crash", ""},
 		"depends on the others":  {"follows", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
@@ -259,6 +259,10 @@ func TestTasksUnderFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 		apptest.CheckKinds(t, s, c.want)
+		// The crash that measures the takeover loses a task at the same claim, and names the finding.
+		if n := s.Count(executor.ProbeViolation); c.bug == "pops" && c.want != "" && n != 2 {
+			t.Errorf("%d probes have lost a task, want 2", n)
+		}
 		if len(s.Findings) == 0 || s.Profile.Permanent != (c.bug == "pops") {
 			t.Errorf("no task was interrupted, or the profile is wrong: %+v", s.Profile)
 		}
