@@ -97,9 +97,8 @@ func (x *entry) shows(s verdict.Symptom) bool {
 // causeInDoubt reports whether several faults came before the bug f, and it has not been seen that f goes
 // away without each of them.
 func (e *engine) causeInDoubt(f *failure) bool {
-	return f.isBug() && f.severalFaults && slices.ContainsFunc(e.partsOf(f), func(x *entry) bool {
-		return !x.skipped && (!x.Decided() || x.shows(f.symptom))
-	})
+	open := func(x *entry) bool { return !x.Decided() || x.shows(f.symptom) }
+	return f.isBug() && f.severalFaults && slices.ContainsFunc(e.partsOf(f), open)
 }
 
 // contains reports whether part is what remains of the probe x without some of its calls, or without
