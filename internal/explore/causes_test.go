@@ -49,7 +49,8 @@ func (s outcome) following(effects ...fault.Effect) outcome { return outcome{s.k
 func (e *engine) runOf(x *entry, s outcome) *executor.Result {
 	var all []verdict.Symptom
 	for _, kind := range s.kinds {
-		all = append(all, verdict.Symptom{Kind: kind, At: 2})
+		property := map[verdict.SymptomKind]string{verdict.Stuck: verdict.Termination}[kind]
+		all = append(all, verdict.Symptom{Kind: kind, Property: property, At: 2})
 	}
 	r := e.resultOf(x.probe, all...)
 	r.Params.Profile = &e.Profile
@@ -204,7 +205,6 @@ func TestInterruptWithdrawsNothing(t *testing.T) {
 	r := e.runOf(e.named["leader/0/crash"], symptoms(verdict.Stuck))
 	r.Params.Kind = history.KindLeader
 	r.Params.Profile.Work.Every = 1
-	r.Verdict.Symptoms[0].Property = verdict.Termination
 	e.addPreview(report{result: r}, 0)
 	e.interrupted = true
 	e.adoptRemainingSamples()
@@ -214,5 +214,42 @@ func TestInterruptWithdrawsNothing(t *testing.T) {
 	}
 	if said := strings.Join(slices.Concat(v.lines, s.Notes), "\n"); strings.Contains(said, "withdrawn") {
 		t.Error(said)
+	}
+}
+
+// Each of the two probes contains the continuation of the other, which explains neither.
+func TestBugThatShowsAloneIsNoSideEffect(t *testing.T) {
+	e := testEngine()
+	e.addFailure(script.Probe{Script: script.Burst}, verdict.Symptom{Kind: verdict.TwoHolders})
+	for _, effect := range []fault.Effect{fault.LoseRequest, fault.ResetRequest} {
+		p := script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Then: "A.release"}
+		p.Fault.Effect = effect
+		e.addFailure(p, verdict.Symptom{Kind: verdict.NotFreed})
+	}
+	if got := stories(e.summarize()); len(got) != 2 {
+		t.Errorf("found %q", got)
+	}
+}
+
+// The late work in the server's outage is listed with that of the leader, and its other symptom is not.
+func TestSideEffectOfTwoBugsIsNoThird(t *testing.T) {
+	both := symptoms(verdict.LateWork, verdict.Stuck)
+	e, _ := applicationEngine(history.KindLeader)
+	results := map[string]outcome{"leader/0/partition": symptoms(verdict.LateWork), "standby/0/partition": both, "server/0/store-down": both}
+	e.playAll(t, results, slices.Collect(maps.Keys(results))...)
+	if got := stories(e.summarize()); len(got) != 2 {
+		t.Errorf("found %q", got)
+	}
+}
+
+func TestLostLeaseBelongsToTheOverlapOfItsRequest(t *testing.T) {
+	e, lost := testEngine(), verdict.Symptom{Kind: verdict.LeaseLost}
+	p := script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}}
+	p.Fault.Effect = fault.DelayRequest
+	e.addFailure(p, verdict.Symptom{Kind: verdict.TwoHolders}, lost)
+	p.Fault.Effect = fault.Pause
+	e.addFailure(p, lost)
+	if got := stories(e.summarize()); len(got) != 1 {
+		t.Errorf("found %q", got)
 	}
 }

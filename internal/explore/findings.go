@@ -112,7 +112,8 @@ func mayBeSideEffect(s verdict.Symptom) bool {
 // as two holders without any fault. So a short lease accompanies those, although in other probes.
 func (g *group) accompanies(graver *group) bool {
 	// showedAlone reports whether the failure f showed without graver. It did not in two cases. First,
-	// the run of f also showed a failure that belongs to graver, and that is listed before f. Second,
+	// the run of f also showed a failure that belongs to graver, and that is listed before f. (Unless f
+	// names g, another bug with the symptom of graver will do, because one run may show two.) Second,
 	// the probe of f contains a script that graver has shown to give two holders. The second case does
 	// not apply to a symptom of liveness: two holders explain a lost lease, for example, but not a
 	// call that hangs.
@@ -120,16 +121,24 @@ func (g *group) accompanies(graver *group) bool {
 		earlier := f.entry.failures[:slices.Index(f.entry.failures, f)] // the checker lists the gravest first
 		sameRun := func(s sighting) bool { return s.Result == f.run() }
 		beside := slices.ContainsFunc(earlier, func(m *failure) bool {
-			return slices.Contains(graver.members, m) && slices.ContainsFunc(m.sightings, sameRun)
+			explains := slices.Contains(graver.members, m) || f != g.failure && m.isBug() && sameSymptom(m.symptom, graver.symptom)
+			return explains && slices.ContainsFunc(m.sightings, sameRun)
 		})
 		return !beside && (isLiveness(f.run(), f.symptom) || !graver.spoils(f.entry))
 	}
 	plainOverlap := graver.symptom.Kind == verdict.TwoHolders && !graver.blamed.HasFault() && g.hasCallsOf(graver.failure)
-	if g.symptom.Kind == verdict.ShortLease && plainOverlap {
+	switch {
+	case g.symptom.Kind == verdict.ShortLease && plainOverlap:
+		return true
+	case showedAlone(g.failure):
+		return false
+	case g.entry == graver.entry && showsOverlap(graver.symptom) && !isLiveness(g.run(), g.symptom):
+		// A lease that is taken away gives two holders only if another client comes in time. The
+		// probes in which none did show the same bug.
 		return true
 	}
 	return !slices.ContainsFunc(g.members, func(f *failure) bool {
-		adds := func(m *failure) bool { return f.hasPart(m) || m.entry != f.entry && f.entry.contains(m.entry) }
+		adds := func(m *failure) bool { return f.hasPart(m) || m.entry.simplerThan(f.entry) && f.entry.contains(m.entry) }
 		return showedAlone(f) && !slices.ContainsFunc(g.members, adds)
 	})
 }
