@@ -2,6 +2,7 @@ package random_test
 
 import (
 	"context"
+	"math"
 	"testing"
 	"time"
 
@@ -46,7 +47,7 @@ func TestStuckLockIsConvictedOnSlowNetwork(t *testing.T) {
 		open := stuck.New
 		stuck.New = func(env subject.Env) (subject.Locker, error) {
 			l, err := open(env)
-			return jammed{l, env, 0}, err
+			return jammed{l, env, math.MinInt64}, err
 		}
 		r, err := random.Runner{}.Run(t.Context(), stuck, s)
 		if err != nil {
@@ -74,9 +75,13 @@ func TestEarlierAcquiresDoNotHideStuckLock(t *testing.T) {
 		}
 		stuck := reference.Fair()
 		open := stuck.New
+		healed := map[int]time.Duration{} // by each client's own clock
 		stuck.New = func(env subject.Env) (subject.Locker, error) {
+			if _, known := healed[env.Client]; !known {
+				healed[env.Client] = env.Runtime.Now() + s.HealAt()
+			}
 			l, err := open(env)
-			return jammed{l, env, s.HealAt()}, err
+			return jammed{l, env, healed[env.Client]}, err
 		}
 		r, err := random.Runner{}.Run(t.Context(), stuck, s)
 		if err != nil {
