@@ -10,7 +10,6 @@ package advice
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
@@ -40,12 +39,14 @@ func For(r *executor.Result, s verdict.Symptom) string {
 	}
 	x := newScene(r, s)
 	for _, p := range slices.Concat(ofAll, own) {
-		switch {
-		case p.symptoms != nil && !slices.Contains(p.symptoms, s.Kind):
-		case p.premise == nil:
+		if p.symptoms != nil && !slices.Contains(p.symptoms, s.Kind) {
+			continue
+		}
+		if p.premise == nil {
 			return p.remedy
-		case p.premise(x) != "":
-			return strings.TrimSpace(p.premise(x) + " " + p.remedy)
+		}
+		if observed := p.premise(x); observed != "" {
+			return observed + " " + p.remedy
 		}
 	}
 	return ""

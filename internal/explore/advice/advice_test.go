@@ -49,7 +49,7 @@ func TestLeaders(t *testing.T) {
 			hit(1*ms, 0, fault.DelayRequest, begins), works(20*ms, 1), hit(21*ms, 0, fault.DelayRequest, ends), works(30*ms, 0),
 		}, "Take the lock"},
 		"no renewal":    {history.Events{asks(1*ms, 0), works(2*ms, 0), asks(500*ms, 1), works(1100*ms, 1), works(1200*ms, 0)}, "Renew the lease"},
-		"a wrong clock": {history.Events{works(1*ms, 0), hit(2*ms, 1, fault.ClockJump, begins), works(50*ms, 1), works(200*ms, 0)}, "Time a lease"},
+		"a wrong clock": {history.Events{works(1*ms, 0), hit(2*ms, 1, fault.ClockJump, begins), works(50*ms, 1), works(200*ms, 0)}, "Time the lease"},
 		"a wrong clock and a slow network": {history.Events{
 			works(1*ms, 0), hit(2*ms, 0, fault.Latency, begins), hit(3*ms, 1, fault.ClockJump, begins), works(1100*ms, 1), works(1300*ms, 0),
 		}, ""},

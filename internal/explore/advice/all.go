@@ -15,15 +15,18 @@ var ofAll = []piece{
 	{nil, undeclared, "If the lock is meant to work this way, declare that."},
 	{nil, serverClockJumped, "Let that clock be slewed and never stepped."},
 	{nil, serverLostWrite, "Replicate synchronously, or use a store with consensus."},
-	{
-		kinds{verdict.TwoHolders, verdict.LateWork, verdict.LeaseLost, verdict.Overwrite, verdict.RanTwice}, onlyClocksWrong,
-		"Time a lease with a monotonic clock or the server's, and do not compare the wall clocks of two hosts.",
-	},
+	{endsByClock, skewUndeclared, oneClock + " If it is meant to need synchronized clocks, declare a maximum clock skew."},
+	{endsByClock, onlyClocksWrong, oneClock},
 	{
 		kinds{verdict.Stuck, verdict.TaskLost, verdict.TakesNoTasks}, halfOpen,
 		"Set a read timeout or TCP keepalive. If there is a timeout that is longer than this wait, shorten it for the test.",
 	},
 }
+
+// endsByClock are the symptoms of a lease that a wrong clock has ended.
+var endsByClock = kinds{verdict.TwoHolders, verdict.LateWork, verdict.LeaseLost, verdict.Overwrite, verdict.RanTwice}
+
+const oneClock = "Time the lease with a monotonic clock or the server's, and do not compare the wall clocks of two hosts."
 
 // The remedies that libraries and leaders share.
 const (
@@ -77,6 +80,13 @@ func onlyClocksWrong(x *scene) string {
 	killed := slices.ContainsFunc(x.events, isKill)
 	wrong, ok := last(x.faults, skews)
 	return sayIf(ok && !killed && !slices.ContainsFunc(x.faults, other), "Nothing was wrong but the clock of c%d.", wrong.Client)
+}
+
+func skewUndeclared(x *scene) string {
+	if x.run.Params.Contract.MaxClockSkew > 0 {
+		return ""
+	}
+	return onlyClocksWrong(x)
 }
 
 func isKill(e history.Event) bool {
