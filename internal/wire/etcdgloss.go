@@ -5,12 +5,15 @@ package wire
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
 
+const etcdOpRange = 1
+
 // etcdOps has the method that corresponds to each field of a RequestOp and of a ResponseOp.
-var etcdOps = []string{1: "KV/Range", etcdOpPut: "KV/Put", etcdOpDelete: "KV/DeleteRange"}
+var etcdOps = []string{etcdOpRange: "KV/Range", etcdOpPut: "KV/Put", etcdOpDelete: "KV/DeleteRange"}
 
 // grpcMessage returns the message in a frame, if that has just one, which is whole and not compressed.
 func grpcMessage(frame reader) (message []byte, ok bool) {
@@ -46,15 +49,19 @@ func etcdGloss(method string, frame []byte) string {
 	return tidy(labeled(method+" ", text), maxGloss)
 }
 
-// etcdTxn describes a transaction, as in "if create(k) = 0 then put k=v else get k".
+// etcdTxn describes a transaction, as in "put k=v if create(k) = 0". The operations come first, because a story
+// may cut the rest. What is only read if the condition fails shows in the reply.
 func etcdTxn(m []byte) string {
 	const compare, failure = 1, 3
 	var conditions []string
 	for _, c := range protoFields(m, compare) {
 		conditions = append(conditions, etcdCondition(c))
 	}
-	return words(labeled("if ", strings.Join(conditions, " and ")),
-		labeled("then ", etcdBranch(m, etcdTxnSuccess, etcdOp)), labeled("else ", etcdBranch(m, failure, etcdOp)))
+	var otherwise string
+	if slices.ContainsFunc(protoFields(m, failure), func(op []byte) bool { return protoField(op, etcdOpRange) == nil }) {
+		otherwise = etcdBranch(m, failure, etcdOp)
+	}
+	return words(etcdBranch(m, etcdTxnSuccess, etcdOp), labeled("if ", strings.Join(conditions, " and ")), labeled("else ", otherwise))
 }
 
 // etcdCondition describes a Compare in the syntax of etcdctl.

@@ -35,11 +35,11 @@ func TestGlosses(t *testing.T) {
 	key := proto(1, "k")
 	absent := proto(1, protoInt(2, 1), proto(3, "k"))
 	for want, turns := range map[string][]turn{
-		"KV/Txn if create(k) = 0 then put k=me with lease 1f else get k* -> condition failed: [k=you]": callEtcd("KV/Txn",
+		"KV/Txn put k=me with lease 1f if create(k) = 0 -> condition failed: [k=you]": callEtcd("KV/Txn",
 			absent+proto(2, proto(2, key, proto(2, "me"), protoInt(3, 31)))+proto(3, proto(1, key, proto(2, "l"))),
 			proto(3, proto(1, proto(2, key, proto(5, "you"))))),
-		"KV/Txn if value(k) != me then delete k -> 1 deleted": callEtcd("KV/Txn",
-			proto(1, protoInt(1, 3), protoInt(2, 3), proto(3, "k"), proto(7, "me"))+proto(2, proto(3, key)),
+		"KV/Txn delete k if value(k) != me else put k -> 1 deleted": callEtcd("KV/Txn",
+			proto(1, protoInt(1, 3), protoInt(2, 3), proto(3, "k"), proto(7, "me"))+proto(2, proto(3, key))+proto(3, proto(2, key)),
 			protoInt(2, 1)+proto(3, proto(3, protoInt(2, 1)))),
 		"KV/Put password=*** -> OK":                             callEtcd("KV/Put", proto(1, "password")+proto(2, secret), ""),
 		"Auth/UserAdd (14 bytes) -> 5 bytes":                    callEtcd("Auth/UserAdd", proto(2, "1234567"), ""),

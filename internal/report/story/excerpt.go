@@ -67,7 +67,15 @@ func newExcerpt(f finding.Finding) *excerpt {
 			tasks = append(tasks, task)
 		}
 	}
-	x.short = newAbbreviator(x.locks, tasks, x.requests)
+	names := slices.Clone(x.locks)
+	if r.Params.HasReplicas() { // only their requests name their lock
+		for _, q := range x.requests {
+			if name := probeLock.FindStringSubmatch(q.Text); name != nil && !slices.ContainsFunc(names, probeLock.MatchString) {
+				names = slices.Insert(names, 0, name[1])
+			}
+		}
+	}
+	x.short = newAbbreviator(names, tasks, x.requests)
 	return x
 }
 

@@ -294,8 +294,15 @@ func TestStoryHasTheDeletionThatFreedTheLock(t *testing.T) {
 	r := newProbe()
 	r.call(0, history.OpAcquire, "SETNX").cite()
 	q := r.request(2, "KV/Txn (80 bytes)", "9 bytes")
-	q.Deletes, q.Gloss, q.ReplyGloss = &wire.Deletion{}, "KV/Txn then delete k", "1 deleted"
+	q.Deletes, q.Gloss, q.ReplyGloss = &wire.Deletion{}, "KV/Txn delete k", "1 deleted"
 	r.chatter(2, "a")
 	r.call(1, history.OpAcquire, "SETNX").cite()
-	r.want(t, 4, `c2 KV/Txn then delete k -> 1 deleted`)
+	r.want(t, 4, `c2 KV/Txn delete k -> 1 deleted`)
+}
+
+func TestLockOfAnApplicationIsShortened(t *testing.T) {
+	r := newProbe()
+	r.Params.Profile.Work.Job = true
+	r.request(0, "SET app:lock-123456789", "OK")
+	r.want(t, 4, `SET app:lock -> OK`)
 }
