@@ -73,6 +73,9 @@ func TestLateReleaseOfALeader(t *testing.T) {
 	if got := onLateWork(history.Events{works(1*ms, 0), works(60*ms, 0), works(120*ms, 1), works(200*ms, 0)}, release, retake); !strings.HasSuffix(got, ownID) {
 		t.Errorf("its own release: %q", got)
 	}
+	if got := onLateWork(history.Events{works(1*ms, 0), works(60*ms, 0), works(200*ms, 0)}, release, retake); !strings.HasSuffix(got, ownID) {
+		t.Errorf("its own release, with no rival: %q", got)
+	}
 	release.Client = 2
 	if got := onLateWork(history.Events{works(60*ms, 0), works(120*ms, 1), works(200*ms, 0)}, release, retake); got != "" {
 		t.Errorf("a deletion by a replica that never led: %q", got)

@@ -43,7 +43,7 @@ const (
 // undeclared relies on the checker, which has checked the run again with the declaration.
 func undeclared(x *scene) string {
 	if x.run.Params.HasReplicas() {
-		return sayIf(x.Declare.Lease != "", "This is no violation with --lease %s.", x.Declare.Lease)
+		return sayIf(x.Declare.Lease != "" && (x.Declare.Lease != history.Renewed || x.renews()), "This is no violation with --lease %s.", x.Declare.Lease)
 	}
 	var inAdapter, inGo []string
 	if x.Declare.Lease != "" {

@@ -85,16 +85,17 @@ func childrenLive(x *scene) string {
 	return sayIf(ok && goesOn, "c%d went on after its main process had been killed.", f.Client)
 }
 
-// lastDeletion returns the last request that freed the lock before a rival took it from an undisturbed leader.
+// lastDeletion returns the last request that freed the lock of an undisturbed leader, before a rival or the symptom came.
 func (x *scene) lastDeletion() (wire.Request, bool) {
-	rival, ok := x.rival()
-	q, found := last(x.run.Requests, func(q wire.Request) bool {
-		return q.Deletes != nil && q.TookEffect() > 0 && q.TookEffect() < rival.Time()
-	})
+	until := x.At
+	if rival, ok := x.rival(); ok {
+		until = rival.Time()
+	}
+	q, ok := last(x.run.Requests, func(q wire.Request) bool { return q.Deletes != nil && 0 < q.TookEffect() && q.TookEffect() < until })
 	disturbed := slices.ContainsFunc(x.faults, func(f span) bool {
-		return f.hits(x.Client) && f.Fault.Effect != q.Fault && f.to > q.Delivered && f.from < rival.Time()
+		return f.hits(x.Client) && !f.is(fault.DelayRequest) && f.to > q.Delivered && f.from < until
 	})
-	return q, ok && found && !disturbed && rival.Time()-q.Delivered < x.ttl
+	return q, ok && !disturbed && until-q.Delivered < x.ttl
 }
 
 func ownDeletionLate(x *scene) string {
