@@ -218,6 +218,9 @@ func describeSymptom(r *executor.Result, s verdict.Symptom) finding.Finding {
 		f.Title = s.Kind.Describe().Title + ", which only a declaration would allow"
 	case r.Scenario.Probe.Script == "": // a history that was recorded elsewhere names no script and no fault
 		f.Title = s.Kind.Describe().Title
+	case r.Params.HasReplicas() && !sighted.Scenario.Probe.HasFault() && r.FirstFault() <= s.At:
+		// No fault is to blame, but the story shows one. So the title must not say that there was none.
+		f.Title = s.Kind.Describe().Title
 	default:
 		f.Title = namer.Title(sighted, s)
 	}

@@ -112,7 +112,10 @@ func forEachProbe(t *testing.T, test func(*testing.T, *executor.Result)) {
 func TestWordsAgreeWithStories(t *testing.T) {
 	denial := regexp.MustCompile(`without any fault|with no fault\b|nothing was disturbed|undisturbed`)
 	forEachProbe(t, func(t *testing.T, r *executor.Result) {
-		for _, f := range findingsOf(t, r) {
+		findings := findingsOf(t, r)
+		// A probe need not have a fault of its own: its script may kill a replica, or the harm may have been done before.
+		r.Scenario.Probe = &script.Probe{Script: "A.acquire+A.crash", Profile: *r.Params.Profile}
+		for _, f := range append(findings, explore.Findings(r)...) {
 			s := f.Symptom
 			words := strings.Join([]string{f.Title, f.Advice, s.Note, s.Detail}, "; ")
 			if denial.MatchString(words) && slices.ContainsFunc(story.Of(f, 14).Lines, func(l *story.Line) bool { return l.Faulted }) {
