@@ -130,7 +130,11 @@ func (g *group) measure(r *executor.Result) error {
 	events := c.leaseEvents(r.History, r.Requests)
 	asked := first(events, history.OpRequest, contender.Index())
 	succeeds := first(r.History, history.OpWork, contender.Index()).At > 0 // the contender has worked too
-	m.RenewEvery = renewalInterval(events, victim.Index(), began, last)
+	renewsUntil := last
+	if work.Job { // its release may reach the proxy before its last line is read, and is no renewal
+		renewsUntil -= int64(limits.WorkSlack)
+	}
+	m.RenewEvery = renewalInterval(events, victim.Index(), began, renewsUntil)
 	work.Every = every
 	work.Startup = history.Duration(began - first(r.History, history.OpStart, victim.Index()).At)
 	work.Ready = max(work.Startup, history.Duration(asked.At-first(r.History, history.OpStart, contender.Index()).At))
