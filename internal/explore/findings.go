@@ -138,7 +138,9 @@ func (g *group) accompanies(graver *group) bool {
 		return true
 	}
 	return !slices.ContainsFunc(g.members, func(f *failure) bool {
-		adds := func(m *failure) bool { return f.hasPart(m) || m.entry.simplerThan(f.entry) && f.entry.contains(m.entry) }
+		adds := func(m *failure) bool {
+			return f.hasPart(m) || m.entry.simplerThan(f.entry) && f.entry.contains(m.entry)
+		}
 		return showedAlone(f) && !slices.ContainsFunc(g.members, adds)
 	})
 }
