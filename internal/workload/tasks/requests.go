@@ -181,13 +181,17 @@ func measureRequests(m *history.TaskProfile, x *traffic) {
 // task run it usually comes. Only requests that find something count.
 func (x *traffic) claimKinds() map[string]time.Duration {
 	before := func(q *request, r taskRun) time.Duration { return r.From - q.Answered }
+	afterEnd := func(q *request, r taskRun) time.Duration { return q.Sent - r.earliestEnd() }
 	usual := map[string]time.Duration{}
 	for kind, all := range x.byKind {
 		requests := withResults(all)
 		d := x.usualDistance(requests, before)
+		// A busy replica begins a task soon after it has acknowledged the one before.
+		acknowledges := x.usualDistance(requests, afterEnd) < readDelay+maxDistance && x.namesEndedTasks(requests, x.runs)
+		leads := d < maxDistance && !acknowledges
 		// A scheduler may claim a task long before it runs the task. Such a claim is not close to the
 		// task run, and is recognized by its replies instead; see handsOutTasks and isFetch.
-		if x.handsOutTasks(requests) || len(requests) <= maxPerRun*len(x.runs) && (d < maxDistance || x.isFetch(all)) {
+		if x.handsOutTasks(requests) || len(requests) <= maxPerRun*len(x.runs) && (leads || x.isFetch(all)) {
 			usual[kind] = d
 		}
 	}

@@ -103,6 +103,11 @@ func TestTaskRequestsAreMeasured(t *testing.T) {
 			r.send(300, "JS.MSG S #1ID -> job-ID").Pushed = true
 			r.send(601, "JS.ACK S #1ID")
 		}, "JS.MSG: S ##", "JS.ACK: S ##" + noReply},
+		"one task soon after the other": {func(r *recording) {
+			r.events[len(r.events)-1].At = int64(r.at(1200))
+			r.send(0, "RPOP ready -> ID")
+			r.send(1201, "LREM taken ID -> OK")
+		}, "RPOP: ready", "LREM: taken #"},
 	} {
 		m := history.TaskProfile{Ends: true}
 		measureRequests(&m, record(c.each).traffic())
