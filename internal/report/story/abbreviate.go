@@ -40,13 +40,15 @@ var (
 	probeLock = regexp.MustCompile(`(?:` + namespacePattern + `[-_:/.]?)?(lock-\d{6,})`)
 	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id or of a revision
 	// of the reference lock.
-	randomID  = regexp.MustCompile(`\b[A-Z2-7]{13}-\d+-[A-Z2-7][\w.]{8,24}\w|\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
+	randomID  = regexp.MustCompile(`\b[A-Z2-7]{13}-\d+-[A-Z2-7][\w.]{8,24}\w|\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{8,}\b`)
 	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+|,\d{3}\b)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b|\b0x41d[6-d][[:xdigit:]]{12}\b`)
 	// stump matches the beginning of a number or an id whose end a request log has cut off, unless it is a shortID.
-	stump     = regexp.MustCompile(`\b[\w.:+-]*\d[\w.:+-]*\.\.\.`)
-	shortID   = regexp.MustCompile(`\b[[:xdigit:]]{8}\.\.\.$`)
-	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
-	jsonKey   = regexp.MustCompile(`,?"\w+":`)
+	stump   = regexp.MustCompile(`\b[\w.:+-]*\d[\w.:+-]*\.\.\.`)
+	shortID = regexp.MustCompile(`\b[[:xdigit:]]{8}\.\.\.$`)
+	// mayBeNumber matches what randomID takes for an id, but is more likely a duration, a count or a word.
+	mayBeNumber = regexp.MustCompile(`^(\d{1,15}|[a-fA-F]{1,15})$`)
+	jsonField   = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
+	jsonKey     = regexp.MustCompile(`,?"\w+":`)
 )
 
 // newAbbreviator returns an abbreviator for the locks, the IDs of the tasks and the requests of a story.
@@ -63,7 +65,7 @@ func newAbbreviator(locks, tasks []string, requests []wire.Request) *abbreviator
 	for _, q := range requests {
 		text := a.names(withoutStumps(q.Text + " " + q.Reply))
 		for _, id := range randomID.FindAllString(text, -1) {
-			if a.ids[id] == "" && !a.ofTasks[id] {
+			if a.ids[id] == "" && !a.ofTasks[id] && !mayBeNumber.MatchString(id) {
 				author := authorOf(requests, id)
 				issued[author]++
 				a.ids[id] = author + "#" + strconv.Itoa(issued[author])

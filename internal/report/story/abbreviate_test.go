@@ -18,6 +18,7 @@ func TestAbbreviations(t *testing.T) {
 		{1, "delete /a/_c_123e..4000-lock-0000000001", "delete /a/_c_c1#3-lock-0000000001"},
 		{0, "UPDATE locks SET owne...here name = jobs", "UPDATE locks SET owne...here name = jobs"},
 		{0, "leaderelection.go: lost leader", "leaderelection.go: lost leader"},
+		{1, "SET k 2dddd1ef98 PX 86400000", "SET k c1#4 PX 86400000"},
 		{0, "SET until 2026-01-02 03:04:05.5", "SET until T"},
 		{1, "SET until 2026-01-02T03:04:06.75Z", "SET until T+1.25s"},
 		{1, "[2026-01-02 03:04:06,750: WARNING]", "[T+1.25s: WARNING]"},
