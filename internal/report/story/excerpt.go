@@ -353,10 +353,15 @@ func (x *excerpt) requestLines() (lines []*Line) {
 	connections := x.connections()
 	for _, q := range x.requests {
 		failed := x.failed(&q)
-		if q.Answered > x.to {
+		// The symptom may be a request itself, whose reply comes a moment later.
+		end := x.to
+		if x.isCited(&q) {
+			end += x.slow
+		}
+		if q.Answered > end {
 			q.Answered = 0
 		}
-		if q.Delivered > x.to {
+		if q.Delivered > end {
 			q.Delivered, q.Reply = 0, ""
 		}
 		l := Line{Kind: Request, Client: q.Client, Text: x.short.request(q.Text), Reply: x.short.request(q.Reply), effect: q.Fault, order: len(x.History)}
@@ -383,6 +388,14 @@ func (x *excerpt) requestLines() (lines []*Line) {
 		}
 	}
 	return lines
+}
+
+// isCited reports whether the checker cites q as a write of the lock's record.
+func (x *excerpt) isCited(q *wire.Request) bool {
+	return slices.ContainsFunc(x.cited, func(i int) bool {
+		e := &x.History[i]
+		return e.Op == history.OpClaim && e.Client == q.Client && q.Sent <= e.Time() && e.Time() <= max(q.Delivered, q.Answered)
+	})
 }
 
 // connections returns the connections of each client in the order of their use, if the lock ends with its connection.

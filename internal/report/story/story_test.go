@@ -306,3 +306,12 @@ func TestLockOfAnApplicationIsShortened(t *testing.T) {
 	r.request(0, "SET app:lock-123456789", "OK")
 	r.want(t, 4, `SET app:lock -> OK`)
 }
+
+func TestStoryHasTheRequestThatIsTheSymptom(t *testing.T) {
+	r := newProbe()
+	r.request(0, "DEL lock", "1").Answered += time.Millisecond
+	r.now -= time.Millisecond
+	r.event(0, history.OpClaim, history.OK)
+	r.cite()
+	r.want(t, 4, `c0 DEL lock -> 1 \[\]`)
+}
