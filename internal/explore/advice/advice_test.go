@@ -112,3 +112,21 @@ func TestRepeatedTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestDeclaredClockSkew(t *testing.T) {
+	for want, c := range map[string]struct {
+		bound time.Duration
+		lacks string
+	}{
+		"--max-clock-skew":       {0, ""},
+		"declare less":           {50 * ms, ""},
+		"more than the declared": {50 * ms, verdict.LacksSkewTolerance},
+	} {
+		r := &executor.Result{Params: history.Params{Kind: history.KindTasks, TTL: time.Second, Profile: new(history.Profile)}}
+		r.Params.Contract.MaxClockSkew = history.Duration(c.bound)
+		r.History = history.Events{hit(2*ms, 1, fault.ClockOffset, history.Invoke)}
+		if got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "7", At: 5 * ms, Lacks: c.lacks}); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -10,23 +10,26 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
+// byClocks has the symptoms that a wrong clock can cause by itself.
+var byClocks = kinds{verdict.TwoHolders, verdict.LateWork, verdict.LeaseLost, verdict.Overwrite, verdict.RanTwice}
+
 // ofAll has the advice that applies to every workload.
 var ofAll = []piece{
 	{nil, undeclared, "If the lock is meant to work this way, declare that."},
 	{nil, serverClockJumped, "Let that clock be slewed and never stepped."},
 	{nil, serverLostWrite, "Replicate synchronously, or use a store with consensus."},
-	{endsByClock, skewUndeclared, oneClock + " If it is meant to need synchronized clocks, declare a maximum clock skew."},
-	{endsByClock, onlyClocksWrong, oneClock},
+	{nil, skewExceeded, "Keep the clocks of your hosts within that bound."},
+	{byClocks, withinDeclaredSkew, "Allow for that much in the timing of a lease, or declare less."},
+	{
+		byClocks, onlyClocksWrong,
+		"Time the lease with a monotonic clock or the server's. If it is meant to need synchronized clocks, declare a bound: " +
+			"max_clock_skew in an adapter, or --max-clock-skew for a program.",
+	},
 	{
 		kinds{verdict.Stuck, verdict.TaskLost, verdict.TakesNoTasks}, halfOpen,
 		"Set a read timeout or TCP keepalive. If there is a timeout that is longer than this wait, shorten it for the test.",
 	},
 }
-
-// endsByClock are the symptoms of a lease that a wrong clock has ended.
-var endsByClock = kinds{verdict.TwoHolders, verdict.LateWork, verdict.LeaseLost, verdict.Overwrite, verdict.RanTwice}
-
-const oneClock = "Time the lease with a monotonic clock or the server's, and do not compare the wall clocks of two hosts."
 
 // The remedies that libraries and leaders share.
 const (
@@ -73,6 +76,15 @@ func serverLostWrite(x *scene) string {
 	return sayIf(x.Lacks != "" && x.hasFault(fault.LostWrite), "The server lost a write that it had confirmed.")
 }
 
+func skewExceeded(x *scene) string {
+	return sayIf(x.Lacks == verdict.LacksSkewTolerance, "The clocks differed by more than the declared %s.", x.run.Params.Contract.MaxClockSkew)
+}
+
+func withinDeclaredSkew(x *scene) string {
+	bound := x.run.Params.Contract.MaxClockSkew
+	return sayIf(bound > 0 && onlyClocksWrong(x) != "", "Nothing was wrong but a clock, and that by no more than the declared %s.", bound)
+}
+
 // onlyClocksWrong disregards a delay that is too short to cost a lease, with which a probe may order requests.
 func onlyClocksWrong(x *scene) string {
 	skews := func(f span) bool { return f.Fault.Impact() == fault.Skews }
@@ -80,13 +92,6 @@ func onlyClocksWrong(x *scene) string {
 	killed := slices.ContainsFunc(x.events, isKill)
 	wrong, ok := last(x.faults, skews)
 	return sayIf(ok && !killed && !slices.ContainsFunc(x.faults, other), "Nothing was wrong but the clock of c%d.", wrong.Client)
-}
-
-func skewUndeclared(x *scene) string {
-	if x.run.Params.Contract.MaxClockSkew > 0 {
-		return ""
-	}
-	return onlyClocksWrong(x)
 }
 
 func isKill(e history.Event) bool {
