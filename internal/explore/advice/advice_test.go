@@ -76,6 +76,10 @@ func TestLateReleaseOfALeader(t *testing.T) {
 	if got := onLateWork(history.Events{works(1*ms, 0), works(60*ms, 0), works(200*ms, 0)}, release, retake); !strings.HasSuffix(got, ownID) {
 		t.Errorf("its own release, with no rival: %q", got)
 	}
+	second := wire.Request{Reply: "1", Deletes: &wire.Deletion{}, Sent: 20 * ms, Delivered: 30 * ms}
+	if got := onLateWork(history.Events{works(1*ms, 0), works(60*ms, 0), works(200*ms, 0)}, release, second, retake); !strings.HasSuffix(got, ownID) {
+		t.Errorf("a release that another has overtaken: %q", got)
+	}
 	release.Client = 2
 	if got := onLateWork(history.Events{works(60*ms, 0), works(120*ms, 1), works(200*ms, 0)}, release, retake); got != "" {
 		t.Errorf("a deletion by a replica that never led: %q", got)

@@ -91,11 +91,16 @@ func (x *scene) lastDeletion() (wire.Request, bool) {
 	if rival, ok := x.rival(); ok {
 		until = rival.Time()
 	}
-	q, ok := last(x.run.Requests, func(q wire.Request) bool { return q.Deletes != nil && 0 < q.TookEffect() && q.TookEffect() < until })
+	var q wire.Request // the last to take effect, which need not be the last that was sent
+	for _, o := range x.run.Requests {
+		if o.Deletes != nil && q.TookEffect() < o.TookEffect() && o.TookEffect() < until {
+			q = o
+		}
+	}
 	disturbed := slices.ContainsFunc(x.faults, func(f span) bool {
 		return f.hits(x.Client) && !f.is(fault.DelayRequest) && f.to > q.Delivered && f.from < until
 	})
-	return q, ok && !disturbed && until-q.Delivered < x.ttl
+	return q, q.Deletes != nil && !disturbed && until-q.Delivered < x.ttl
 }
 
 func ownDeletionLate(x *scene) string {
