@@ -57,9 +57,9 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 			events = append(events, request)
 		}
 		claim := history.Event{At: request.At, Op: history.OpClaim, Phase: history.OK, Client: q.Client, Lock: "lock"}
-		lease := leaseWrite.FindStringSubmatch(q.Text)
-		if lease != nil {
-			claim.Lock = c.leaseName(lease[1])
+		lease := writtenLease(q)
+		if lease != "" {
+			claim.Lock = c.leaseName(lease)
 		}
 		switch outcome := q.Outcome(); {
 		case releases.isRelease(q):
@@ -72,13 +72,13 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				events = append(events, request)
 			}
 			events = append(events, claim)
-			if grant, ok := releases.deletedGrant(q, requests); ok && lease == nil {
+			if grant, ok := releases.deletedGrant(q, requests); ok && lease == "" {
 				claim.At = int64(grant.TookEffect())
 				claim.Client = grant.Client
 				claim.TTL = grant.Lease
 				events = append(events, claim)
 			}
-		case lease != nil && recorded && outcome != wire.Refused && !unchanged[i]:
+		case lease != "" && recorded && outcome != wire.Refused && !unchanged[i]:
 			// q writes the Lease. Unless q deletes it, the Lease now has the duration that q states. If
 			// q states none, as a patch may, the previous duration still holds.
 			if q.Deletes == nil {
@@ -149,11 +149,20 @@ func (c *classifier) lateGrants(p *history.Params, h history.Events, requests []
 	return events
 }
 
-// leaseWrite matches a request that writes a Kubernetes Lease, and captures the name of the Lease.
-var leaseWrite = regexp.MustCompile(`^(?:create|update|patch|delete) leases (\S+)`)
+// writtenLease returns the name of the Kubernetes Lease that q writes, or "" if q writes none. The text
+// alone does not tell, because a table or a collection may be called "leases" too.
+func writtenLease(q wire.Request) string {
+	words := strings.Fields(q.Text)
+	if len(words) < 3 || !slices.Contains([]string{"create leases", "update leases", "patch leases", "delete leases"}, q.Op) {
+		return ""
+	}
+	return words[2]
+}
 
-// leaseRead matches a request that reads Kubernetes Leases.
-var leaseRead = regexp.MustCompile(`^(?:get|list|watch) leases\b`)
+// readsLeases reports whether q reads Kubernetes Leases.
+func readsLeases(q wire.Request) bool {
+	return slices.Contains([]string{"get leases", "list leases", "watch leases"}, q.Op)
+}
 
 // leaseRejection matches the replies with which the API server rejects a write before it applies it.
 // After another error, such as Timeout, the write may have been applied.
@@ -179,18 +188,18 @@ func unchangedLeases(requests []wire.Request) []bool {
 	versions := map[string]string{} // for each Lease, the last version that a write is known to have got
 	for _, i := range arrivals {
 		q := requests[i]
-		lease := leaseWrite.FindStringSubmatch(q.Text)
+		lease := writtenLease(q)
 		version := leaseVersion.FindString(q.Reply)
 		switch {
-		case lease == nil:
-			unchanged[i] = leaseRead.MatchString(q.Text)
+		case lease == "":
+			unchanged[i] = readsLeases(q)
 		case version == "":
 			unchanged[i] = leaseRejection.MatchString(q.Reply)
 		default:
 			// The version is kept if an earlier write got the same one, or if q was conditional on it.
-			kept := version == versions[lease[1]] || version == leaseVersion.FindString(q.Text)
+			kept := version == versions[lease] || version == leaseVersion.FindString(q.Text)
 			unchanged[i] = kept && q.Deletes == nil
-			versions[lease[1]] = version
+			versions[lease] = version
 		}
 	}
 	return unchanged

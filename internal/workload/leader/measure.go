@@ -221,7 +221,7 @@ func (c *classifier) measureLease(m *history.Profile, declared history.Duration,
 	}
 }
 
-func writesLease(q wire.Request) bool { return leaseWrite.MatchString(q.Text) }
+func writesLease(q wire.Request) bool { return writtenLease(q) != "" }
 
 // mayEndWithProcess reports whether q may have taken a lock that is freed at once when its holder
 // dies: a native lock, a file, or a row in a transaction that is still open. A request in an unknown
@@ -299,9 +299,9 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 func (c *classifier) contendedLeases(requests, polls []wire.Request) string {
 	names := map[bool][]string{} // by whether the standby has sent the name
 	for _, q := range requests {
-		if lease := leaseWrite.FindStringSubmatch(q.Text); lease != nil && q.Client == script.Victim {
-			asked := slices.ContainsFunc(polls, func(poll wire.Request) bool { return mentions(poll.Text, lease[1]) })
-			if name := regexp.QuoteMeta(c.secrets.String(lease[1])); !slices.Contains(names[asked], name) {
+		if lease := writtenLease(q); lease != "" && q.Client == script.Victim {
+			asked := slices.ContainsFunc(polls, func(poll wire.Request) bool { return mentions(poll.Text, lease) })
+			if name := regexp.QuoteMeta(c.secrets.String(lease)); !slices.Contains(names[asked], name) {
 				names[asked] = append(names[asked], name)
 			}
 		}

@@ -233,8 +233,8 @@ func TestUnchangedLeaseIsNotRenewed(t *testing.T) {
 		w := converse("tick")
 		w.SetLock(regexp.MustCompile("job"))
 		events := w.leaseEvents(nil, []wire.Request{
-			{Delivered: 1, Lease: 10, Text: "create leases job holder=a", Reply: c.firstReply},
-			{Delivered: 4, Lease: 10, Text: c.text, Reply: c.reply},
+			{Delivered: 1, Lease: 10, Op: "create leases", Text: "create leases job holder=a", Reply: c.firstReply},
+			{Delivered: 4, Lease: 10, Op: strings.Fields(c.text)[0] + " leases", Text: c.text, Reply: c.reply},
 		})
 		var got []string
 		for _, e := range events {
@@ -255,7 +255,7 @@ func TestUnchangedLeaseIsNotRenewed(t *testing.T) {
 // A client sends one patch several times. Only the copy that arrives first changes the Lease.
 func TestRepeatedPatchRenewsOnce(t *testing.T) {
 	patch := func(arrival time.Duration, reply string) wire.Request {
-		return wire.Request{Delivered: arrival, Text: "patch leases job holder=a", Reply: reply}
+		return wire.Request{Delivered: arrival, Op: "patch leases", Text: "patch leases job holder=a", Reply: reply}
 	}
 	const ok = "200 OK version 7 holder=a"
 	for name, c := range map[string]struct {
@@ -277,6 +277,7 @@ func TestSlowReadOfLeaseIsNoGrant(t *testing.T) {
 	h := history.Events{{At: int64(9 * time.Second), Op: history.OpWork}}
 	for text, want := range map[string]int{"get leases job": 0, "patch leases job holder=a": 1} {
 		q := wire.Request{Delivered: time.Second, Replied: 6 * time.Second, Text: text, Reply: "200 OK version 7 holder=a"}
+		q.Op, _, _ = strings.Cut(text, " job")
 		if got := c.lateGrants(&history.Params{}, h, []wire.Request{q}); len(got) != want {
 			t.Errorf("%s: got %d grants, want %d", text, len(got), want)
 		}

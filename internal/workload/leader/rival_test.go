@@ -128,6 +128,26 @@ func TestOnlyContendedLeaseIsLock(t *testing.T) {
 	}
 }
 
+func TestTableNamedLeasesIsAnOrdinaryRecord(t *testing.T) {
+	for _, texts := range [][2]string{
+		{"update leases updates: [{q: {_id: job}}]", "find leases filter: {_id: job}"},
+		{"update leases set owner = a where name = job", "select owner from leases where name = job"},
+	} {
+		request := func(client int) wire.Request {
+			return wire.Request{Client: client, Op: strings.Fields(texts[client])[0], Text: texts[client], Delivered: 1}
+		}
+		requests := []wire.Request{request(0), request(1), request(1), request(1)}
+		w := converse("tick")
+		w.SetLock(regexp.MustCompile(w.lockPattern(requests, requests[1:])))
+		var m history.Profile
+		w.measureLease(&m, history.Duration(time.Second), &executor.Result{Requests: requests}, requests, requests[1:])
+		claims := slices.ContainsFunc(w.leaseEvents(nil, requests), func(e history.Event) bool { return e.Op == history.OpClaim })
+		if !w.NamesLock(requests[1]) || !m.Work.GuessedExpiry || claims {
+			t.Errorf("%s is taken for the write of a Kubernetes Lease: %+v", texts[0], m.Work)
+		}
+	}
+}
+
 func TestCrashRefutesGuessedLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		standby history.Events
