@@ -253,3 +253,23 @@ func TestLostLeaseBelongsToTheOverlapOfItsRequest(t *testing.T) {
 		t.Errorf("found %q", got)
 	}
 }
+
+// A stall makes a request time out, and so shows in any probe what otherwise needs a partition.
+func TestFailureInAStallBlamesNoFault(t *testing.T) {
+	late := symptoms(verdict.LateWork)
+	e, _ := applicationEngine(history.KindLeader)
+	crash := e.named["leader/0/crash"]
+	stalled := e.runOf(crash, late)
+	stalled.Params.TTL, stalled.Params.Stalls = time.Second, []history.Stall{{From: 0, To: time.Second}}
+	e.Adopt(stalled)
+	for range maxDecided - 1 {
+		e.Adopt(e.runOf(crash, outcome{}))
+	}
+	if s := e.summarize(); len(s.Findings) != 1 || strings.Contains(s.Findings[0].Title, "crash") {
+		t.Errorf("alone, it is reported as %+v", s.Findings)
+	}
+	e.playAll(t, map[string]outcome{"starting/0/partition": late}, "starting/0/partition")
+	if got := stories(e.summarize()); !slices.Equal(got, []string{"late-work in starting/0/partition"}) {
+		t.Errorf("found %q", got)
+	}
+}

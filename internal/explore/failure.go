@@ -158,8 +158,12 @@ func (f *failure) needsRepetition() bool {
 // rare reports whether f has not recurred, although its probe was repeated as often as allowed.
 func (f *failure) rare() bool { return !recurs(f.sightings) && f.usedUp() }
 
-// fluke reports whether f is probably due to an unrecorded stall: one could explain it, and it is rare.
-func (f *failure) fluke() bool { return f.rare() && !f.confirmsItself() }
+// onlyInStall reports whether f is rare, and the host stalled for long in the run that showed it. The
+// stall may then have provoked f, for example by making a request time out.
+func (f *failure) onlyInStall() bool { return f.rare() && workload.Stalled(f.run()) }
+
+// fluke reports whether f is probably due to a stall, recorded or not, and not to its probe.
+func (f *failure) fluke() bool { return f.onlyInStall() || f.rare() && !f.confirmsItself() }
 
 // Needs returns the end of a sentence about a symptom that did not recur in new processes. earlier
 // names the probes that the victim's process had served before it showed the symptom, which may have

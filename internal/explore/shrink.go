@@ -95,10 +95,10 @@ func (x *entry) shows(s verdict.Symptom) bool {
 }
 
 // causeInDoubt reports whether several faults came before the bug f, and it has not been seen that f goes
-// away without each of them.
+// away without each of them. A stall counts as a fault.
 func (e *engine) causeInDoubt(f *failure) bool {
 	open := func(x *entry) bool { return !x.Decided() || x.shows(f.symptom) }
-	return f.isBug() && f.severalFaults && slices.ContainsFunc(e.partsOf(f), open)
+	return f.isBug() && (f.onlyInStall() || f.severalFaults && slices.ContainsFunc(e.partsOf(f), open))
 }
 
 // contains reports whether part is what remains of the probe x without some of its calls, or without
