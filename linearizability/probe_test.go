@@ -169,6 +169,7 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; acquire c0 0-1; cut! c0 10-200; pause! c0 1500-1700; acquire c1 2-2000", "two-holders"},
 	{"renewed; acquire c0 0-1; outage! c0 10-20; acquire c1 2-1000", "(stale-holder)"},
 	{"renewed; acquire c0 0-1; cut! c0 10-20; cut! c0 30-900; acquire c1 2-1000", "(stale-holder)"},
+	{"renewed; acquire c0 0-1; cut! c0 10-21; cut! c0 20-900; acquire c1 2-1000", "(stale-holder)"},
 	{"renewed; acquire c0 0-1; cut! c0 10-20; stall c-1 600-934; acquire c1 2-1000", "two-holders?"},
 	{"renewed session; cut! c0 0-333; acquire c0 335-336; acquire c1 337-1300", "two-holders"},
 	{"renewed session; cut! c0 0-334; acquire c0 335-336; acquire c1 337-1300", "(stale-holder)"},

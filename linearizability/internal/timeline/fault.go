@@ -71,10 +71,15 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 		t.Faults = append(t.Faults, Fault{open, *injected, event, -1})
 	default: // e ends a fault
 		for i, f := range t.Faults {
-			if f.Ended < 0 && f.Fault == *injected {
-				// A message that was sent just before the end of the fault is still delayed.
-				t.Faults[i].To = e.Time() + latencyOf(f.Fault)
-				t.Faults[i].Ended = event
+			if f.Ended >= 0 || f.Fault != *injected {
+				continue
+			}
+			// A message that was sent just before the end of the fault is still delayed.
+			t.Faults[i].To = e.Time() + latencyOf(f.Fault)
+			t.Faults[i].Ended = event
+			// Two equal faults may overlap, and each has an end of its own. But one start ends all crashes.
+			if f.Effect != fault.Crash {
+				return
 			}
 		}
 	}
