@@ -428,10 +428,11 @@ func rank(s verdict.Symptom) int {
 		// A breach of mutual exclusion is the gravest symptom.
 		verdict.TwoHolders: -1,
 		verdict.LateWork:   -1,
-		// The next three kinds tend to accompany another symptom that says more about the cause.
-		verdict.RequestsContinue: 1,
-		verdict.ToldLate:         1,
-		verdict.TaskLost:         1,
+		// The remaining kinds tend to accompany another symptom that says more about the cause.
+		verdict.RequestsContinue:    1,
+		verdict.ToldLate:            1,
+		verdict.TaskLost:            1,
+		verdict.LockLinearizability: 1,
 	}[s.Kind]
 	if s.Undecided {
 		return rank + 3

@@ -586,7 +586,7 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; End=6000; acquire c0 0-; cut! c0 5000-5500", "stuck"},
 	{"renewed; End=12000; acquire c0 0-1; release c0 2-; pause! c0 11000-", "call-hangs"},
 	// Promises count too
-	{"deadline; Tokens; acquire c0 0-1 Token=5; release c0 2-3; acquire c1 4-5 Token=4", "lock-linearizability token-order"},
+	{"deadline; Tokens; acquire c0 0-1 Token=5; release c0 2-3; acquire c1 4-5 Token=4", "token-order lock-linearizability"},
 }
 
 func declaration(c history.Contract) string {
