@@ -75,7 +75,7 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 			if grant, ok := releases.deletedGrant(q, requests); ok && lease == "" {
 				claim.At = int64(grant.TookEffect())
 				claim.Client = grant.Client
-				claim.TTL = grant.Lease
+				claim.TTL = releases.grantedLease(grant)
 				events = append(events, claim)
 			}
 		case lease != "" && recorded && outcome != wire.Refused && !unchanged[i]:
@@ -311,19 +311,18 @@ func (f *releaseFinder) deletedGrant(release wire.Request, requests []wire.Reque
 	lastOwn := time.Duration(0)
 	for _, q := range requests {
 		earlier := q.Delivered > 0 && q.Delivered < release.Delivered
-		declined := q.Outcome() == wire.Refused || q.Outcome() == wire.Ambiguous
-		if !earlier || declined || q.Server != release.Server || !namesDeleted(q.Text, release.Deletes) {
+		if !earlier || isDeclined(q) || q.Server != release.Server || !namesDeleted(q.Text, release.Deletes) {
 			continue
 		}
 		if q.Client == release.Client {
 			lastOwn = max(lastOwn, q.Delivered, q.Answered)
-		} else if q.TookEffect() > grant.TookEffect() && f.isGrant(q) {
+		} else if q.TookEffect() > grant.TookEffect() && f.grantedLease(q) > 0 {
 			grant = q
 		}
 	}
 	// Requests that were under way at the same time may have reached the server in either order.
 	inOrder := lastOwn < grant.Delivered && 0 < grant.Answered && grant.Answered < release.Delivered
-	valid := release.TookEffect() < grant.Delivered+grant.Lease
+	valid := release.TookEffect() < grant.Delivered+f.grantedLease(grant)
 	return grant, inOrder && valid && beganWork(f.history, grant.Client, grant.Delivered, release.Delivered)
 }
 
@@ -344,12 +343,19 @@ func keptOut(work history.Work, r *executor.Result, after time.Duration) bool {
 	})
 }
 
-// isGrant reports whether q, which has taken effect, gave its replica a lease. It must state a lease, and
-// be an operation that a standby is refused. An EXPIRE is no grant, because it works on anybody's record.
-func (f *releaseFinder) isGrant(q wire.Request) bool {
-	return q.Lease > 0 && slices.ContainsFunc(f.standbyAttempts, func(ask wire.Request) bool {
-		return ask.Op == q.Op && ask.Outcome() == wire.Refused
-	})
+// grantedLease returns the length of the lease that q, which has taken effect, gave its replica. It returns 0
+// unless q is an operation that a standby is refused. An EXPIRE is no grant, because it works on anybody's
+// record. If q states no lease, as with a script, the declared one counts.
+func (f *releaseFinder) grantedLease(q wire.Request) time.Duration {
+	if !slices.ContainsFunc(f.standbyAttempts, func(ask wire.Request) bool { return ask.Op == q.Op && isDeclined(ask) }) {
+		return 0
+	}
+	return cmp.Or(q.Lease, f.declaredLease)
+}
+
+// isDeclined reports whether the store has refused q, or given a reply that may be a refusal.
+func isDeclined(q wire.Request) bool {
+	return q.Outcome() == wire.Refused || q.Outcome() == wire.Ambiguous
 }
 
 // updateHolds updates f.heldLocks with the native lock that q takes or releases, if any. It reports

@@ -266,7 +266,7 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 	}
 	for _, q := range polls {
 		kind := replica.WithoutNumbers(q.Text)
-		if outcome := q.Outcome(); outcome == wire.Refused || outcome == wire.Ambiguous {
+		if isDeclined(q) {
 			declined[kind]++
 		}
 		arguments := remarkPattern.ReplaceAllString(strings.TrimPrefix(q.Text, q.Op), "")

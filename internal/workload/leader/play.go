@@ -99,9 +99,9 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 		app:      app,
 		probe:    replicas.Probe(),
 		lease:    Params(s).TTL,
-		requests: &classifier{Classifier: c, secrets: replicas.Secrets()},
+		requests: &classifier{Classifier: c, secrets: replicas.Secrets(), declaredLease: app.TTL.D()},
 	}
-	return g, replica.Validate(*g.probe, Starting, Takeover, Leader, Standby, replica.Server)
+	return g, replica.Validate(*g.probe, Starting, Takeover, Waiting, Leader, Standby, replica.Server)
 }
 
 // play plays the script of the probe, and follows the lead l if that is not nil.

@@ -85,7 +85,11 @@ func TestDeletedGrant(t *testing.T) {
 		takes   = "1 set job b nx px 9 -> +OK"
 		deletes = "0 del job -> :1"
 		checks  = "0 eval if_redis.call('get',KEYS[1])==ARGV[1]_then_redis.call('del',KEYS[1])_end_return_1 1 job a -> :1"
+		// No lease can be read from these requests.
+		scriptAsks  = "1 evalsha 7c00 1 job b 9 -> :0"
+		scriptTakes = "1 evalsha 7c00 1 job b 9 -> :2"
 	)
+	declared := map[string]time.Duration{"by a script": 100, "expired, by a script": 1, "by another script": 100}
 	for name, c := range map[string]struct {
 		lines []string
 		want  time.Duration // the line of the grant, or 0
@@ -101,8 +105,13 @@ func TestDeletedGrant(t *testing.T) {
 		"another key":              {[]string{asks, "1 set x:job b nx px 9 -> +OK", deletes}, 0},
 		"an expired lease":         {[]string{asks, takes, deletes}, 0},
 		"a cache entry":            {[]string{asks, takes, deletes}, 0},
+		"by a script":              {[]string{scriptAsks, scriptTakes, deletes}, 2},
+		"expired, by a script":     {[]string{scriptAsks, scriptTakes, deletes}, 0},
+		"no ttl, by a script":      {[]string{scriptAsks, scriptTakes, deletes}, 0},
+		"by another script":        {[]string{scriptAsks, "1 evalsha 3b00 1 job b -> :1", deletes}, 0},
 	} {
 		w := converse("tick", c.lines...)
+		w.declaredLease = declared[name]
 		w.SetLock(regexp.MustCompile("job"))
 		requests := w.log.Since(0)
 		for i := range requests {

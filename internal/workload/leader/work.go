@@ -26,6 +26,8 @@ type classifier struct {
 	// which a secret had to be masked. leaseName numbers them by their place in this list, because two
 	// names may look the same once they are masked.
 	maskedLeases []string
+	// declaredLease is the length of the lease that the user has given with --ttl, or 0.
+	declaredLease time.Duration
 }
 
 // withoutFalseWork removes from h the units of work that have turned out not to be work. The method
