@@ -179,7 +179,7 @@ func (g *group) addLeases(r *executor.Result) error {
 		hideRivalDelay(r.Requests)
 	}
 	c.markExits(r.History, r.Requests)
-	c.addDelays(r.History, r.Requests)
+	c.completeWork(r.History, r.Requests)
 	r.AddEvents(c.leaseEvents(r.History, r.Requests))
 	r.AddEvents(c.lateGrants(&r.Params, r.History, r.Requests))
 	return nil

@@ -146,6 +146,17 @@ func TestWorkExcludesRollbacks(t *testing.T) {
 	}
 }
 
+// The text of a request to etcd has only its size, which tells the reader of a story nothing.
+func TestWorkSaysWhatItsRequestDoes(t *testing.T) {
+	w := converse("KV/Txn")
+	q := wire.Request{Text: "KV/Txn (102 bytes)", Reply: "42 bytes", Gloss: "KV/Txn put plan=7", ReplyGloss: "OK", Sent: 1, Delivered: 3}
+	h := history.Events{{At: 1, Op: history.OpWork, Detail: q.Text}, {At: 2, Op: history.OpWork, Detail: "a line"}}
+	w.completeWork(h, []wire.Request{q})
+	if h[0].Detail != "KV/Txn put plan=7 -> OK" || h[0].Delay != 2 || h[1].Detail != "a line" {
+		t.Errorf("got %+v", h)
+	}
+}
+
 func TestRenewalInterval(t *testing.T) {
 	const began, last = 10, 100
 	for want, times := range map[history.Duration][]int64{0: {5, 8, 101}, 40: {5, 45, 70, 95}, 89: {9, 11, 101}} {

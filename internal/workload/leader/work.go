@@ -48,21 +48,24 @@ func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request)
 	return slices.DeleteFunc(h, func(e history.Event) bool { return wrong[history.Event{At: e.At, Op: e.Op, Client: e.Client}] })
 }
 
-// addDelays sets the Delay of each unit of work in h that is a request. The delay is the time from
-// the sending of the request until it took effect, which in a transaction is at the commit.
+// completeWork sets the Delay of each unit of work in h that is a request, and lets its Detail say what the
+// request does; see wire.Request.Gloss. The delay is the time from the sending of the request until it took
+// effect, which in a transaction is at the commit.
 //
 // For example, c0 sends a write while it leads, and a fault holds the write up until c1 has taken
 // over. The unit has the time of its sending, so only its delay shows the checker that it came late.
-func (c *classifier) addDelays(h history.Events, requests []wire.Request) {
-	delays := map[history.Event]time.Duration{}
+func (c *classifier) completeWork(h history.Events, requests []wire.Request) {
+	attempts := map[history.Event]wire.Request{}
 	for _, q := range requests {
 		if c.Attempts(q) {
-			unit := history.Event{At: int64(q.Sent), Op: history.OpWork, Client: q.Client}
-			delays[unit] = max(q.Sent, q.Delivered, q.TookEffect()) - q.Sent
+			attempts[history.Event{At: int64(q.Sent), Op: history.OpWork, Client: q.Client}] = q.Glossed()
 		}
 	}
 	for i, e := range h {
-		h[i].Delay = delays[history.Event{At: e.At, Op: e.Op, Client: e.Client}]
+		if q, ok := attempts[history.Event{At: e.At, Op: e.Op, Client: e.Client}]; ok {
+			h[i].Delay = max(q.Sent, q.Delivered, q.TookEffect()) - q.Sent
+			h[i].Detail = c.secrets.String(q.Text + replica.Arrow + q.Reply)
+		}
 	}
 }
 
