@@ -26,6 +26,7 @@ func TestTasks(t *testing.T) {
 		acknowledged  = "request! c0 23 Task=a Acknowledges;"
 		redelivered   = "request! c0 30 Task=a Claims;"
 		shown         = "request! c2 2 Task=z Claims; task! c2 3-6 Task=z; request! c2 7 Task=z Acknowledges;"
+		abandons      = claimed + "task! c0 20- Task=a; terminate! c0 21-21;" + acknowledged
 		together      = "task! c0 23-26 Task=a; task! c1 23-26 Task=a;"
 		atMostOnce    = "Delivery=at-most-once;"
 
@@ -137,6 +138,9 @@ func TestTasks(t *testing.T) {
 		"only the end is missing":    {shown + claimed + "task! c0 20- Task=a;" + acknowledged + drain, ""},
 		"acknowledges, then works":   {shown + claimed + "request! c0 19 Task=a Acknowledges;" + submitted + crashes + drain, lost},
 		"acknowledges as it begins":  {shown + submitted + "task! c0 20- Task=a; request! c0 20 Task=a Acknowledges; exit! c0 21 info;" + drain, lost},
+		"gives up on SIGTERM":        {shown + abandons + "exit! c0 24;" + drain, lost},
+		"finishes after SIGTERM":     {shown + claimed + first + "terminate! c0 23-23;" + acknowledged + "exit! c0 24;" + drain, ""},
+		"is silent after SIGTERM":    {shown + abandons + "exit! c0 24 info;" + drain, ""},
 		"fails to acknowledge":       {shown + "task! c0 20- Task=a; request! c0 23 Task=a Acknowledges NotApplied;" + drain, lost},
 		"another acknowledges":       {shown + crashes + "request! c1 30 Task=a Claims; request! c1 40 Task=a Acknowledges; exit! c1 41 info;" + drain, lost},
 		"an orphan works in silence": {shown + "kill-main! c0 10-10;" + submitted + claimed + acknowledged + drain, ""},

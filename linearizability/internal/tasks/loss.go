@@ -122,13 +122,17 @@ func reportLoss(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, wait in
 
 // finishedSilently reports whether the task t has finished although the history shows no end. An end is
 // only a line of output, which can get lost, so an acknowledgment outweighs it. But it must come late
-// enough for the work to have been done, or the process has cut the task short. And a task that never began
-// has run only if a fault has silenced its process.
+// enough for the work to have been done, or the process has cut the task short. A process that could still
+// print has not run a task that it never began, nor finished one during which it was told to stop.
 func finishedSilently(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task) bool {
 	return slices.ContainsFunc(t.Acknowledgments, func(a worklog.Request) bool {
 		began := slices.ContainsFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.Process == a.Process && r.From <= a.At })
 		took := earlier(p, a.Process, cmp.Or(log.Took(t, a.Process, a.At), t.Known), limits.WorkSlack)
-		return (began || len(t.Runs) == 0 && isSilenced(p, a.Process, a.At)) && a.At-took >= quickestTask(log)*3/4
+		stopped := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+			return f.Effect == fault.Terminate && f.Hits(a.Process.Client) && took <= f.From && f.From <= a.At
+		})
+		silenced := (began || len(t.Runs) == 0) && isSilenced(p, a.Process, a.At)
+		return (began && !stopped || silenced) && a.At-took >= quickestTask(log)*3/4
 	})
 }
 
