@@ -281,6 +281,8 @@ func TestDeclaredLeaseOfApplication(t *testing.T) {
 		{name: "a fixed lease is taken early", lease: history.Fixed, job: true, history: early, want: "late-work violation"},
 		{name: "no declaration would allow that", job: true, history: early, want: "late-work violation"},
 		{name: "a fixed lease that is renewed", lease: history.Fixed, job: true, renews: true, history: outlasts, want: "late-work violation"},
+		{name: "a service soon stops", lease: history.Fixed, history: "0 request 1 3; 0 work 1.1 5; 1 work 4.2 9", want: "stale-holder limitation"},
+		{name: "a service never stops", lease: history.Fixed, history: "0 request 1 3; 0 work 1.1 9; 1 work 4.2 9", want: "late-work violation"},
 		{name: "a broken connection", lease: history.Connection, history: "0 work 1 3; 0 cut 2 2.1; 1 work 2.2 9", want: "stale-holder limitation"},
 		{name: "it is never noticed", lease: history.Connection, history: "0 work 1 8; 0 cut 2 2.1; 1 work 2.2 9", want: "late-work violation"},
 		{name: "a sound connection", lease: history.Connection, history: "0 work 1 3; 1 work 2.2 9", want: "late-work violation"},

@@ -41,6 +41,10 @@ func (g *group) firstRun() {
 	since := g.Now() + settleTime
 	exited := func() bool { return victim.Status().Exits > 0 }
 	g.Wait(max(leastWatch, g.lease))
+	if g.app.Lease == history.Fixed {
+		// The declaration is wrong if the standby is still kept out well after the lease; see extendsLease.
+		g.WaitFor(g.lease, func() bool { return exited() || contender.Status().Units > 0 })
+	}
 
 	// A standby that waits for a lock which is built into the store may never ask again, because
 	// its first request blocks. An advisory lock of PostgreSQL is an example.

@@ -154,6 +154,8 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return unlocked
 	case s.Kind == verdict.StaleHolder && !p.HasFault():
 		return "The work takes longer than the lease"
+	case s.Kind == verdict.StaleHolder && s.Client != script.Victim && p.Fault.Target != fault.Store:
+		return s.Kind.Describe().Title // the fault has hit another replica
 	case s.Kind == verdict.StaleHolder && r.Params.Contract.Lease == history.Connection:
 		return cause + " ends the lock during the work"
 	case s.Kind == verdict.StaleHolder:

@@ -172,6 +172,15 @@ func TestCrashRefutesGuessedLease(t *testing.T) {
 	}
 }
 
+// c0 is killed, and its successor overstays a fixed lease.
+func TestTitleBlamesNoFaultOfAnotherReplica(t *testing.T) {
+	r := guessedRun(works(1, 1000*ms, 4000*ms), works(2, 3000*ms, 5000*ms))
+	r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: fault.Crash}}
+	if got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.StaleHolder, Client: 1}); strings.Contains(got, "crash") {
+		t.Errorf("got %q", got)
+	}
+}
+
 // c1 succeeds c0, and its request is delayed until 3s. c2 works beside it from before or from after that time.
 func TestTitleBlamesWhoFreedTheLock(t *testing.T) {
 	for began, want := range map[time.Duration]string{2500 * ms: "former leader", 3500 * ms: "own delayed request"} {

@@ -14,6 +14,13 @@ import (
 // declaredEnd returns the time from which the declared kind of lease excuses a replica's hold h, or Never.
 // A renewed lease excuses nothing, because its holder can count the time since its last renewal.
 func declaredEnd(p *timeline.Pass, h *index.Hold) time.Duration {
+	// Whatever its lease, a service must check its lock now and then, and stop if another replica has it.
+	ignores := func(o *index.Hold) bool {
+		return o.Client != h.Client && h.From < o.From && p.Running(o.From, h.To, p.Pauses(h.Client)...) > lossNotice(p)
+	}
+	if !p.Profile.Work.Job && slices.ContainsFunc(p.AllHolds(), ignores) {
+		return index.Never
+	}
 	switch p.LeaseKind() {
 	case history.Fixed:
 		end := p.UnavoidableExpiry(h)
@@ -24,13 +31,7 @@ func declaredEnd(p *timeline.Pass, h *index.Hold) time.Duration {
 		}
 		return end
 	case history.Connection:
-		// A service must still check its connection now and then, and stop if another replica has the lock.
-		ignores := func(o *index.Hold) bool {
-			return o.Client != h.Client && h.From < o.From && p.Running(o.From, h.To, p.Pauses(h.Client)...) > lossNotice(p)
-		}
-		if p.Profile.Work.Job || !slices.ContainsFunc(p.AllHolds(), ignores) {
-			return p.UnavoidableExpiry(h)
-		}
+		return p.UnavoidableExpiry(h)
 	}
 	return index.Never
 }
