@@ -205,6 +205,8 @@ func causeOf(p script.Probe, c history.Contract) string {
 		cause += " in a takeover"
 	case p.Point.Step == Standby:
 		cause += " in a standby"
+	case p.Point.Step == Waiting:
+		cause += " to a waiting replica"
 	case p.Fault.Class == fault.WorkRequests:
 		cause += " during the work"
 	case p.Fault.Class == fault.LockRequests && renews:

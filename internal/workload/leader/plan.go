@@ -212,11 +212,14 @@ func probesOfFirstRun(calm *executor.Result) (probes []script.Probe, cut bool) {
 	starting, leading, _ := splitRequests(calm)
 	work := calm.Scenario.Probe.Profile.Work
 	sites, cut := startSites(starting)
+	works := time.Duration(first(calm.History, history.OpWork, script.Victim).At)
+	beforeWork, _ := startSites(slices.DeleteFunc(slices.Clone(starting), func(q wire.Request) bool { return q.Sent >= works }))
 	return slices.Concat(
 		Probes(work, Params(calm.Scenario).TTL),
 		lateReplyProbes(work, Leader, renewalSite(leading)),
 		StartProbes(sites, work.Job),
 		lateReplyProbes(work, Starting, sites...),
+		waitingProbes(work, beforeWork),
 	), cut
 }
 
@@ -270,6 +273,7 @@ func (Workload) CheckName(name string) error {
 		lateReplyProbes(work, Leader, request),
 		lateReplyProbes(work, Starting, request),
 		lateReplyProbes(work, Takeover, request),
+		waitingProbes(history.Work{Once: 1}, []fault.Trigger{request}),
 	)
 	return workload.CheckName(name, possible, "an application with a leader")
 }

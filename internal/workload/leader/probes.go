@@ -22,6 +22,9 @@ const (
 	Starting = "starting"
 	// Takeover is like Starting, but a leader has crashed before and left its expired lock behind.
 	Takeover = "takeover"
+	// Waiting means that the fault hits the victim of a job that is done only once, while the victim
+	// waits for another replica to do that job, or finds out that it is done.
+	Waiting = "waiting"
 	// Leader means that the fault hits the victim while it is the leader.
 	Leader = "leader"
 	// Standby means that the fault hits the victim while another replica is the leader.
@@ -175,6 +178,21 @@ func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
 			p.Point.Step = Takeover
 			probes = append(probes, p)
 		}
+	}
+	return probes
+}
+
+// waitingProbes returns the probes of the step Waiting. Each element of the requests parameter aims a
+// fault at one of the requests that a replica sends before it works. The fault is an error reply, which
+// reaches the application, whereas its client library may hide a broken connection. A replica must not
+// take that error to mean that the job is still to be done.
+func waitingProbes(work history.Work, requests []fault.Trigger) (probes []script.Probe) {
+	if work.Once == 0 {
+		return nil
+	}
+	for i, t := range requests {
+		f := fault.Fault{Effect: fault.ErrorReply, Target: script.Victim, Trigger: t}
+		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: Waiting, Index: i + 1}, Fault: f})
 	}
 	return probes
 }

@@ -39,6 +39,10 @@ func (g *group) playScript() {
 	case g.probe.Point.Step == Starting:
 		g.disturbStart(victim, contender)
 		g.watchSurvivor(victim, contender)
+	case g.probe.Point.Step == Waiting:
+		g.startLeader(contender)
+		g.disturbWaiting(victim)
+		g.watch(victim)
 	case g.probe.Reaction == comesBack:
 		// There are two standbys, so the victim need not be the next leader, as watchSurvivor expects.
 		g.disturb(g.lineUp(victim, contender))
@@ -330,6 +334,15 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 		// victim must have reached the server without the proxy, which is a mistake in the set-up.
 		g.Stop(g.Failure(victim, replica.BypassedMessage))
 	}
+}
+
+// disturbWaiting plays the step Waiting. It starts the victim of a job, and lets the probe's fault hit one of
+// the requests of its first process.
+func (g *group) disturbWaiting(victim *replica.Replica) {
+	end := g.Arm(g.probe.Fault)
+	defer end()
+	victim.Start()
+	g.Until(g.StartLimit()+g.WorkLimit(), func() bool { return g.Fired() || victim.Status().Exits > 0 })
 }
 
 // awaitAttempt waits until r works, or has had the time for one attempt to get the lock.

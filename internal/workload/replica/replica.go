@@ -141,12 +141,22 @@ func (r *Replica) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		for r.wanted.Load() && r.d.Err() == nil {
+			before := r.Status()
 			if err := r.runOnce(ctx); err != nil {
 				r.d.World().Fail(err)
 			}
-			r.d.Sleep(r.delay)
+			r.d.Sleep(r.delayAfter(before))
 		}
 	}
+}
+
+// delayAfter returns how long to wait after the exit of a process, given the state before its start. Progress
+// without work shows that a job is done. Quick restarts would then only keep the CPUs busy.
+func (r *Replica) delayAfter(before State) time.Duration {
+	if now := r.Status(); now.Units == before.Units && now.Progress > before.Progress {
+		return RestartDelay
+	}
+	return r.delay
 }
 
 // portInUse matches the error that an application prints if it cannot listen on a port because the
