@@ -1,6 +1,7 @@
 package advice
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,7 +31,12 @@ func hit(at time.Duration, client int, effect fault.Effect, phase history.Phase)
 
 // onLateWork returns the advice if the last event is late work of c0, with a lease of a second.
 func onLateWork(h history.Events, requests ...wire.Request) string {
-	s := verdict.Symptom{Kind: verdict.LateWork, At: h[len(h)-1].Time()}
+	return onLast(verdict.LateWork, h, requests...)
+}
+
+// onLast is like onLateWork, for any kind of symptom.
+func onLast(kind verdict.SymptomKind, h history.Events, requests ...wire.Request) string {
+	s := verdict.Symptom{Kind: kind, At: h[len(h)-1].Time()}
 	for i := range h {
 		s.Events = append(s.Events, i)
 	}
@@ -53,7 +59,11 @@ func TestLeaders(t *testing.T) {
 		"a wrong clock and a slow network": {history.Events{
 			works(1*ms, 0), hit(2*ms, 0, fault.Latency, begins), hit(3*ms, 1, fault.ClockJump, begins), works(1100*ms, 1), works(1300*ms, 0),
 		}, ""},
-		"a leader that is cut off":  {history.Events{works(1*ms, 0), hit(2*ms, 0, fault.Partition, begins), works(1100*ms, 1), works(1300*ms, 0)}, "Stop the work"},
+		"a leader that is cut off": {history.Events{works(1*ms, 0), hit(2*ms, 0, fault.Partition, begins), works(1100*ms, 1), works(1300*ms, 0)}, "Stop the work"},
+		"a write that is not fenced": {history.Events{
+			works(1*ms, 0), hit(2*ms, 0, fault.Partition, begins), works(1100*ms, 1), hit(1200*ms, 0, fault.Partition, ends),
+			{At: int64(1300 * ms), Op: history.OpWork, Options: history.Options{Conditional: true}},
+		}, "Make each write"},
 		"a standby that is cut off": {history.Events{works(1*ms, 1), hit(2*ms, 0, fault.Partition, begins), works(1300*ms, 0)}, ""},
 		"a former leader that was restarted": {history.Events{
 			works(1*ms, 0), hit(2*ms, 0, fault.Partition, begins), did(500*ms, 0, history.OpStart), works(1100*ms, 1), works(1300*ms, 0),
@@ -62,6 +72,36 @@ func TestLeaders(t *testing.T) {
 	} {
 		if got := onLateWork(c.h); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// A leader that stops in time, and works again once it has renewed its successor's lease, needs no better timer.
+func TestLeaderThatIsToldItHasTheLock(t *testing.T) {
+	for _, effect := range []fault.Effect{fault.Partition, fault.Pause} {
+		h := history.Events{
+			works(1*ms, 0), hit(2*ms, 0, effect, history.Invoke), works(1100*ms, 1), hit(1200*ms, 0, effect, history.OK),
+			asks(1250*ms, 0), works(1300*ms, 0),
+		}
+		for reply, advised := range map[string]bool{"1": false, "error": true} {
+			if got := onLateWork(h, wire.Request{Reply: reply, Delivered: 1250 * ms}); (got != "") != advised {
+				t.Errorf("after a %s and the reply %s, got %q", effect, reply, got)
+			}
+		}
+	}
+}
+
+func TestRepeatedJob(t *testing.T) {
+	finished := history.Events{
+		works(1*ms, 1), did(2*ms, 0, history.OpStart), asks(3*ms, 0), works(500*ms, 1),
+		{At: int64(510 * ms), Client: 1, Op: history.OpExit, Phase: history.OK},
+	}
+	for want, rest := range map[string]history.Events{
+		"Read what is left": {works(530*ms, 0)},
+		"An error does not": {hit(520*ms, 0, fault.ErrorReply, history.Invoke), hit(520*ms, 0, fault.ErrorReply, history.OK), works(530*ms, 0)},
+	} {
+		if got := onLast(verdict.RanTwice, slices.Concat(finished, rest)); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

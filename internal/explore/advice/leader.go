@@ -23,6 +23,7 @@ var ofLeaders = []piece{
 	{lateWork, worksOnOldReply, fromRequest},
 	{lateWork, startsRace, takeAtOnce},
 	{lateWork, worksOnError, errorIsNot},
+	{lateWork, staleWriteAccepted, "Make each write depend on this very lease, as a fencing token does, or stop writing before the lease can end."},
 	{
 		lateWork, worksWhileCutOff,
 		"Stop the work by a timer that runs from when the last request that confirmed the lock was sent, and do not wait for the server.",
@@ -32,6 +33,7 @@ var ofLeaders = []piece{
 	{kinds{verdict.Overwrite}, nil, "Write or release the lock only if the record that is replaced still names this replica."},
 	{kinds{verdict.StaleHolder}, outlivesFixedLease, finishInTime},
 	{kinds{verdict.StaleHolder}, nil, "Work that is under way cannot be stopped. " + fencingToken},
+	{kinds{verdict.RanTwice}, repeatedOnError, "An error does not mean that the job is still to be done. Ask again, or exit."},
 	{kinds{verdict.RanTwice}, waitedAndRepeated, "Read what is left to do after getting the lock, and not before."},
 	{kinds{verdict.Stuck}, outlastsKill, mustExpire + " If a takeover only needs longer, configure a shorter lease for the test."},
 	{kinds{verdict.Stuck}, holdsAndIdles, "It must work or give the lock up. If it has to warm up, let it do that first."},
@@ -150,18 +152,46 @@ func worksOnError(x *scene) string {
 	return sayIf(ok && has && fails(f) && rival.Time() < f.from, "c%d began to work after its request had failed.", x.Client)
 }
 
+// staleWriteAccepted requires a former leader that a fault has kept from renewing. A replica that never led, or
+// whose lock was taken away, has another bug.
+func staleWriteAccepted(x *scene) string {
+	unit, ok := last(x.events, func(e history.Event) bool { return e.Op == history.OpWork && e.Client == x.Client })
+	f, hit := last(x.faults, func(f span) bool { return f.cutsOff(x.Client) || f.hits(x.Client) && f.Fault.Impact() == fault.Pauses })
+	rival, has := x.rival()
+	return sayIf(ok && unit.Conditional && hit && has && f.has(rival.Time()) && f.to-f.from > x.ttl/2 && x.ledBefore(f.from),
+		"The server accepted a write of c%d after c%d had taken over.", x.Client, rival.Client)
+}
+
+// worksUnconfirmed reports whether the replica with the symptom worked after a time, although none of its requests
+// for the lock had succeeded since the end of the fault f. Such a request may have told it that the lock is its own.
+func (x *scene) worksUnconfirmed(f span, after time.Duration) bool {
+	units := x.workOf(x.Client)
+	i := slices.IndexFunc(units, func(unit time.Duration) bool { return unit > after })
+	return i >= 0 && !slices.ContainsFunc(x.run.Requests, func(q wire.Request) bool {
+		mayRenew := func(e history.Event) bool {
+			return e.Op == history.OpRequest && e.Client == q.Client && e.Time() == q.Delivered && !e.NoRenewal
+		}
+		between := f.to < q.Delivered && q.Delivered < units[i]
+		return between && q.Client == x.Client && q.Outcome() == wire.Applied && slices.ContainsFunc(x.events, mayRenew)
+	})
+}
+
 func worksWhileCutOff(x *scene) string {
 	f, ok := last(x.faults, func(f span) bool { return f.cutsOff(x.Client) })
 	rival, has := x.rival()
 	lostMeanwhile := f.has(x.At) || has && f.has(rival.Time())
-	return sayIf(ok && lostMeanwhile && f.to-f.from > x.ttl/2 && x.ledBefore(f.from) && x.did(x.Client, history.OpWork, f.from+x.ttl/2, x.At),
+	lost := min(f.from+x.ttl, x.At-1)
+	if has {
+		lost = min(lost, rival.Time())
+	}
+	return sayIf(ok && lostMeanwhile && f.to-f.from > x.ttl/2 && x.ledBefore(f.from) && x.worksUnconfirmed(f, lost),
 		"c%d went on working although the server had not answered it for long enough to lose the lock.", x.Client)
 }
 
 func worksAfterPause(x *scene) string {
 	f, ok := last(x.faults, func(f span) bool { return f.hits(x.Client) && f.Fault.Impact() == fault.Pauses })
 	rival, has := x.rival()
-	return sayIf(ok && has && f.has(rival.Time()) && f.to-f.from > x.ttl/2 && x.ledBefore(f.from) && x.did(x.Client, history.OpWork, f.to, x.At),
+	return sayIf(ok && has && f.has(rival.Time()) && f.to-f.from > x.ttl/2 && x.ledBefore(f.from) && x.worksUnconfirmed(f, f.to),
 		"c%d was paused until c%d had taken over, and then went on working.", x.Client, rival.Client)
 }
 
@@ -175,6 +205,14 @@ func neverRenews(x *scene) string {
 	waited := x.did(rival.Client, history.OpRequest, units[0], took-x.ttl/4) && took-units[0] > x.ttl/2
 	return sayIf(waited && x.did(x.Client, history.OpRequest, 0, units[0]) && !x.did(x.Client, history.OpRequest, units[0], took),
 		"c%d sent no request for the lock from its first work until c%d took over.", x.Client, rival.Client)
+}
+
+// repeatedOnError requires that the request failed after the job had been done, because a replica that reads too
+// early repeats the job whatever becomes of its other requests.
+func repeatedOnError(x *scene) string {
+	f, _, ok := x.newcomer()
+	before, has := last(x.events, func(e history.Event) bool { return e.Op == history.OpWork && e.Client != x.Client })
+	return sayIf(ok && has && fails(f) && before.Time() < f.from, "c%d did the job again after its request had failed.", x.Client)
 }
 
 func waitedAndRepeated(x *scene) string {
