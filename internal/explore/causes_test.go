@@ -53,7 +53,7 @@ func (e *engine) runOf(x *entry, s outcome) *executor.Result {
 		all = append(all, verdict.Symptom{Kind: kind, Property: property, At: 2})
 	}
 	r := e.resultOf(x.probe, all...)
-	r.Params.Profile = &e.Profile
+	r.Params.Kind, r.Params.Profile = e.scenario.Kind, &e.Profile
 	for _, effect := range s.after {
 		r.History = append(r.History, firesAt(0, fault.Fault{Effect: effect}))
 	}
@@ -261,15 +261,33 @@ func TestFailureInAStallBlamesNoFault(t *testing.T) {
 	crash := e.named["leader/0/crash"]
 	stalled := e.runOf(crash, late)
 	stalled.Params.TTL, stalled.Params.Stalls = time.Second, []history.Stall{{From: 0, To: time.Second}}
-	e.Adopt(stalled)
-	for range maxDecided - 1 {
-		e.Adopt(e.runOf(crash, outcome{}))
-	}
-	if s := e.summarize(); len(s.Findings) != 1 || strings.Contains(s.Findings[0].Title, "crash") {
-		t.Errorf("alone, it is reported as %+v", s.Findings)
+	for _, r := range []*executor.Result{stalled, e.runOf(crash, outcome{}), e.runOf(crash, outcome{})} {
+		e.Adopt(r)
+		if s := e.summarize(); len(s.Findings) != 1 || strings.Contains(s.Findings[0].Title, "crash") {
+			t.Errorf("after %d runs, it is reported as %q", len(crash.runs), s.Findings[0].Title)
+		}
 	}
 	e.playAll(t, map[string]outcome{"starting/0/partition": late}, "starting/0/partition")
 	if got := stories(e.summarize()); !slices.Equal(got, []string{"late-work in starting/0/partition"}) {
 		t.Errorf("found %q", got)
+	}
+}
+
+// A lock that excludes nobody fails every probe. A stall may leave just those without a fault undecided.
+func TestNoFaultIsBlamedWhileARunWithoutOneIsInDoubt(t *testing.T) {
+	e, _ := applicationEngine(history.KindLeader)
+	late := symptoms(verdict.LateWork)
+	e.Adopt(e.runOf(e.named["leader/0/jitter"], late))
+	together := e.named[replica.Together]
+	doubtful := e.runOf(together, late)
+	doubtful.Verdict.Symptoms[0].Undecided = true
+	doubtful.Outcome.Status = executor.ProbeUnknown
+	e.Adopt(doubtful)
+	if got := e.summarize().Findings[0].Title; strings.Contains(got, "Jitter") {
+		t.Errorf("in doubt, the title is %q", got)
+	}
+	e.Adopt(e.runOf(together, outcome{}))
+	if got := e.summarize().Findings[0].Title; !strings.Contains(got, "Jitter") {
+		t.Errorf("after a clean run, the title is %q", got)
 	}
 }

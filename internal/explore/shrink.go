@@ -98,7 +98,21 @@ func (x *entry) shows(s verdict.Symptom) bool {
 // away without each of them. A stall counts as a fault.
 func (e *engine) causeInDoubt(f *failure) bool {
 	open := func(x *entry) bool { return !x.Decided() || x.shows(f.symptom) }
-	return f.isBug() && (f.onlyInStall() || f.severalFaults && slices.ContainsFunc(e.partsOf(f), open))
+	return f.isBug() && (f.onlyInStall() || e.mayNeedNoFault(f) || f.severalFaults && slices.ContainsFunc(e.partsOf(f), open))
+}
+
+// mayNeedNoFault reports whether the runs so far suggest that the failure f of an application shows without
+// its fault too. Either the host stalled in the only run that has shown f, or a stall has left the same symptom
+// undecided in a probe without a fault.
+func (e *engine) mayNeedNoFault(f *failure) bool {
+	if !f.run().Params.HasReplicas() || !f.blamed.HasFault() {
+		return false
+	}
+	undecided := func(x *entry) bool {
+		_, in := x.doubt()
+		return in != nil && !x.probe.HasFault() && slices.ContainsFunc(in.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Kind == f.symptom.Kind })
+	}
+	return !recurs(f.sightings) && workload.Stalled(f.run()) || slices.ContainsFunc(e.entries, undecided)
 }
 
 // contains reports whether part is what remains of the probe x without some of its calls, or without
