@@ -155,6 +155,9 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		"a claim removes the task": {history.KindTasks, map[string]outcome{
 			"work/0/crash": lost, "work/0/terminate": lost, "claim/1/crash": lost, "claim/1/reset-reply": lost,
 		}, []string{"task-lost in work/0/crash"}},
+		"a claim is undone if its worker is gone": {history.KindTasks, map[string]outcome{
+			"work/0/crash": symptoms(verdict.RanTwice), "work/0/partition": symptoms(verdict.RanTwice),
+		}, []string{"ran-twice in work/0/crash"}},
 		"a failed acknowledgment stops the worker": {history.KindTasks, map[string]outcome{
 			"work/0/partition": stops, "ack/1/reset-request": stops, "ack/1/delay-request": stops, "server/0/store-down": stops,
 		}, []string{"takes-no-tasks in ack/1/reset-request"}},

@@ -115,14 +115,18 @@ func requestsOf(r *executor.Result, s verdict.Symptom) []string {
 		return []string{Claim} // that is the last request for the lost task
 	}
 	// The fault hits all requests for a while. Those of a task are its claim until it has begun, and its
-	// acknowledgment from then on.
+	// acknowledgment from then on. A replica that is out of reach may also pass for dead, and its task be requeued.
+	requests := []string{Ack, Claim, atUpkeep}
 	switch {
 	case s.Task != "" && begunBeforeFault(r.History, s.Task):
-		return []string{Ack, atUpkeep}
+		requests = []string{Ack, atUpkeep}
 	case s.Task != "" || step == Idle:
-		return []string{Claim, atUpkeep}
+		requests = []string{Claim, atUpkeep}
 	}
-	return []string{Ack, Claim, atUpkeep}
+	if s.Kind == verdict.RanTwice {
+		requests = append(requests, Requeue)
+	}
+	return requests
 }
 
 // claimMayBeAck reports whether the request of the claim at which p is aimed has the same kind as one of the
