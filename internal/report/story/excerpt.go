@@ -429,7 +429,7 @@ func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
 		l.At, l.Reply, l.Undelivered, l.Unanswered, l.frees = q.Sent, "", true, true, false
 		l.Notes, later.Notes = append(l.Notes, "held up"), []string{"arrives, sent at " + Time(q.Sent)}
 		return []*Line{&l, &later}
-	case back >= slow:
+	case back >= slow, x.otherFaultDuring(q):
 		l.Reply, l.Unanswered = "", true
 		later.order, later.At, later.Notes = -1, q.Answered, []string{"reply to the request of " + Time(l.At)}
 		later.late = len(x.during(Fault, q.Client, q.Answered-back/2)) > 0 // or else the server let it wait
@@ -438,4 +438,13 @@ func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
 		l.Notes = append(l.Notes, "gets no reply")
 	}
 	return []*Line{&l}
+}
+
+// otherFaultDuring reports whether a fault hit another client while q waited in the server. That fault may have
+// decided the reply, as a crash does that ends a transaction.
+func (x *excerpt) otherFaultDuring(q *wire.Request) bool {
+	return slices.ContainsFunc(x.History, func(e history.Event) bool {
+		begins := e.Op == history.OpFault && e.Phase == history.Invoke
+		return begins && e.Fault.Target != q.Client && q.Delivered < e.Time() && e.Time() < q.Answered
+	})
 }

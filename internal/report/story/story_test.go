@@ -315,3 +315,13 @@ func TestStoryHasTheRequestThatIsTheSymptom(t *testing.T) {
 	r.cite()
 	r.want(t, 4, `c0 DEL lock -> 1 \[\]`)
 }
+
+// The reply of c1 depends on the crash of c0, which ends the transaction that c1 waits for.
+func TestReplyAfterTheFaultOfAnotherClientFollowsIt(t *testing.T) {
+	r := newProbe()
+	r.request(0, "INSERT job", "1 row")
+	r.request(1, "INSERT job", "1 row").Answered += 2 * time.Millisecond
+	r.event(0, history.OpFault, history.Invoke).Fault = &fault.Fault{Effect: fault.Crash}
+	r.event(0, history.OpCrash, history.Info).At -= int64(time.Millisecond)
+	r.want(t, 10, `c0 crashes.*\nc1 INSERT job -> 1 row`)
+}
