@@ -149,6 +149,9 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		"a race at the start": {history.KindLeader, map[string]outcome{
 			"together": late, "starting/1/delay-request/cuts-in": late, "takeover/1/delay-request/cuts-in": late.following(fault.Crash),
 		}, []string{"late-work in together"}},
+		"a standby gives up at a timeout": {history.KindLeader, map[string]outcome{
+			"standby/0/partition": symptoms(verdict.Stuck), "starting/1/delay-request/cuts-in": symptoms(verdict.Stuck),
+		}, []string{"stuck in starting/1/delay-request/cuts-in"}},
 		"an error counts as a grant": {history.KindLeader, map[string]outcome{
 			"standby/0/partition": late, "starting/0/partition": late, "server/0/store-down": late,
 		}, []string{"late-work in standby/0/partition"}},

@@ -103,6 +103,8 @@ func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 
 // requestsOf returns the requests at which a failure of p with the mechanism m may have arisen.
 func requestsOf(p script.Probe, m workload.Mechanism) []string {
+	// A race and a late grant explain two leaders. If nobody works, the delay has only made a request fail.
+	stuck := m.Symptom == verdict.Stuck
 	switch {
 	case m.General() && m.Symptom != verdict.Overwrite:
 		return []string{workload.LockCall}
@@ -110,9 +112,9 @@ func requestsOf(p script.Probe, m workload.Mechanism) []string {
 		return []string{workload.ClockReading}
 	case p.Fault.Effect == fault.KillMain:
 		return []string{string(orphanedTrigger)}
-	case !p.HasFault(), p.Reaction == script.CutsIn, p.Reaction == script.CutsInAndLeaves:
+	case !p.HasFault(), !stuck && (p.Reaction == script.CutsIn || p.Reaction == script.CutsInAndLeaves):
 		return []string{atRace}
-	case p.Reaction == cutOff:
+	case !stuck && p.Reaction == cutOff:
 		return []string{atLateGrant}
 	case p.Fault.Effect == fault.Terminate, p.Reaction == replica.Terminated, p.Reaction == comesBack:
 		return []string{atRelease}
