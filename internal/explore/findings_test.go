@@ -174,6 +174,14 @@ func TestTitleNamesWhatRemains(t *testing.T) {
 	}
 }
 
+func TestWrongClockIsNotCalledABriefFault(t *testing.T) {
+	p := script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.ClockOffset}}
+	dropped := verdict.Symptom{Kind: verdict.LeaseDropped, Grade: verdict.GradeWarning}
+	if got, want := Findings(testEngine().resultOf(p, dropped))[0].Title, "A wrong clock costs the holder its lease"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestLimitationIsNotHighlightedAboveAViolation(t *testing.T) {
 	for kind, want := range map[verdict.SymptomKind]int{verdict.Stuck: 1, verdict.TwoHolders: 0} {
 		e := testEngine()

@@ -33,6 +33,8 @@ func titleOf(m workload.Mechanism, p script.Probe) string {
 		return writtenTitles[m.Kind()]
 	case m.Symptom == verdict.Blocked && p.HasFault():
 		cause = "a brief fault " + placeOf(p)
+	case m.Symptom == verdict.LeaseDropped && p.Fault.Impact() == fault.Skews:
+		// The general title speaks of a brief fault.
 	case m.Trigger == workload.AnyFault:
 		return words.Title
 	case m.Trigger == workload.NoFault:
