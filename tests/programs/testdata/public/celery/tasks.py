@@ -16,6 +16,6 @@ app.conf.update(
 
 @app.task
 def work(id):
-    print(f"begin {id}", flush=True)
+    os.write(1, f"begin {id}\n".encode())
     time.sleep(0.3)
-    print(f"end {id}", flush=True)
+    os.write(1, f"end {id}\n".encode())
