@@ -109,8 +109,11 @@ func TestEachProgramHasATwin(t *testing.T) {
 			twin := t.TempDir()
 			must(t, os.CopyFS(twin, os.DirFS(folder)))
 			must(t, p.plantBug(twin))
-			_, err = regexp.Compile(p.Bug.Title)
+			title, err := regexp.Compile(p.Bug.Title)
 			must(t, err)
+			if title.MatchString("") {
+				t.Error("the twin accepts any title")
+			}
 		})
 	}
 }

@@ -6,3 +6,4 @@ bug:
   file: import.js
   replace: "kvs[0].lease === leaseId"
   with: "kvs[0].value.toString() === hostname()"
+  title: 'works without the lock, with no fault'

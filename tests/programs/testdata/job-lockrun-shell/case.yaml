@@ -7,3 +7,4 @@ bug:
   file: backfill.sh
   replace: '$(redis SMEMBERS "$checkpoint")'
   with: '$(redis SMEMBERS "$checkpoint" || true)'
+  title: 'error .* makes a finished job run again'

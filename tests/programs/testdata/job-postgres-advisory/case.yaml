@@ -6,3 +6,4 @@ bug:
   file: migrate.py
   replace: "conn.execute(\"SELECT pg_advisory_lock(%s)\", [LOCK_ID])\n        applied = current_version(conn)"
   with: "applied = current_version(conn)\n        conn.execute(\"SELECT pg_advisory_lock(%s)\", [LOCK_ID])"
+  title: 'without any fault makes a finished job run again'

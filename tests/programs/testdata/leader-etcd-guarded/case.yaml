@@ -8,3 +8,4 @@ bug:
   file: main.go
   replace: 'clientv3.CreateRevision(election.Key()), "=", election.Rev())'
   with: 'clientv3.CreateRevision(prefix), ">", 0).WithPrefix()'
+  title: '^A (partition|pause|lost request|late request).* lets a replica work without the lock'

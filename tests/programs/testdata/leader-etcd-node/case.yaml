@@ -6,3 +6,4 @@ bug:
   file: leader.js
   replace: ".lease(id)"
   with: ""
+  title: '^A crash leaves nobody working'

@@ -7,3 +7,4 @@ bug:
   file: main.go
   replace: 'fmt.Sprintf("%s_%d_%d", host, os.Getpid(), time.Now().UnixNano())'
   with: host
+  title: 'works without the lock, with no fault'

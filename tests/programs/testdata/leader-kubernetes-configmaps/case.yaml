@@ -6,3 +6,4 @@ bug:
   file: publisher.py
   replace: '{"resourceVersion": self.version}'
   with: "{}"
+  title: 'overwrites a valid lease|lets two replicas work'

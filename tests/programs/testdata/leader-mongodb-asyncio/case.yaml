@@ -6,3 +6,4 @@ bug:
   file: leader.py
   replace: 'logging.warning("election: %s", error)'
   with: 'return logging.warning("election: %s", error)'
+  title: 'keeps the former leader from leading again|in a standby leaves nobody working'

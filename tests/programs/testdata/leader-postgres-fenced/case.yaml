@@ -6,3 +6,4 @@ bug:
   file: leader.mjs
   replace: "epoch = epoch + 1, "
   with: ""
+  title: '^A (partition|pause|lost request|late request).* lets a replica work without the lock'

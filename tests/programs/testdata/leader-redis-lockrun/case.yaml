@@ -8,3 +8,4 @@ bug:
     exec lockrun --backend redis --lock "$1" --ttl 3s -- sh -c 'sh indexer.sh recover && exec sh indexer.sh follow'
   with: |-
     lockrun --backend redis --lock "$1" --ttl 3s -- sh indexer.sh recover && exec sh indexer.sh follow
+  title: 'works without the lock, with no fault'

@@ -6,3 +6,4 @@ bug:
   file: service.py
   replace: "time.monotonic() < self.valid_until"
   with: "self.valid_until > 0"
+  title: '^A (partition|lost request).* lets a replica work without the lock'

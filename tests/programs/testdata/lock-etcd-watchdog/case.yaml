@@ -6,3 +6,4 @@ bug:
   file: mutex.mjs
   replace: "keepaliveOnce(within(this.#ttl / 2))"
   with: "keepaliveOnce(within(this.#ttl / 2)).catch(() => {})"
+  title: '(in the renewal|during a hold) gives two holders|told of its loss'

@@ -6,3 +6,4 @@ bug:
   file: mongolock.py
   replace: '"$$NOW"'
   with: "bson.DatetimeMS(int(time.time() * 1000))"
+  title: '^A wrong clock gives two holders'

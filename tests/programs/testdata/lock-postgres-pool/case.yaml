@@ -6,3 +6,4 @@ bug:
   file: locks.mjs
   replace: "UPDATE locks SET expires_at = '-infinity'"
   with: "DELETE FROM locks"
+  title: 'token.* is not greater|^A late release'

@@ -6,3 +6,4 @@ bug:
   file: redislock.py
   replace: "'NX', 'PX', ARGV[2])"
   with: "'NX')"
+  title: '^A crash leaves the lock stuck'

@@ -7,3 +7,4 @@ bug:
   file: worker.py
   replace: "            return False\n"
   with: "            return True\n"
+  title: '^SIGTERM .* loses a task'

@@ -7,3 +7,4 @@ bug:
   file: provision.py
   replace: "max_deliver=-1"
   with: "max_deliver=1"
+  title: '^A crash during a task loses a task'

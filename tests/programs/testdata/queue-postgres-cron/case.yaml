@@ -8,3 +8,4 @@ bug:
   file: scheduler.py
   replace: "        autocommit=True,\n"
   with: ""
+  title: '^A crash during a task makes a task run twice'

@@ -9,3 +9,4 @@ bug:
   file: worker.py
   replace: " AND id = ANY(%(ids)s)"
   with: ""
+  title: 'reply in the claim loses a task'

@@ -9,3 +9,4 @@ bug:
   file: worker.js
   replace: " OR leaders.expires_at < now()"
   with: ""
+  title: '^A crash .*loses a task'

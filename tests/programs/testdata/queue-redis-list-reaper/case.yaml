@@ -7,3 +7,4 @@ bug:
   file: worker.py
   replace: "  redis.call('ZADD', KEYS[2], 'NX', now + ARGV[1], task)\n"
   with: ""
+  title: 'in the claim loses a task'

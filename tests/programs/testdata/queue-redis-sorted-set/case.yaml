@@ -7,3 +7,4 @@ bug:
   file: worker.js
   replace: "redis.call('ZADD', KEYS[1], now + ARGV[2], job)"
   with: "redis.call('ZREM', KEYS[1], job)"
+  title: '^A crash during a task loses a task'

@@ -8,3 +8,4 @@ bug:
   file: consumer.py
   replace: "[entry for entry in ended if succeeded(self.held[entry])]"
   with: "ended"
+  title: '^SIGTERM .* backlog, loses a task'
