@@ -128,7 +128,7 @@ func rank(lines []*Line) []int {
 			ranks[i] = essential
 		case l.shows(history.OpFault) && l.event.Phase == history.OK: // a run may have many
 			ranks[i] = turning
-		case l.Faulted, l.late && isNew[i]:
+		case l.Faulted, (l.late || l.namesTask) && isNew[i]:
 			ranks[i] = deciding
 		case l.changes, l.shows(history.OpWork) && l.repeats > 0, isNew[i] && begun && !l.shows(history.OpOutput):
 			ranks[i] = turning

@@ -33,6 +33,8 @@ type excerpt struct {
 	waits    []*Span
 	requests []wire.Request
 	short    *abbreviator
+	// taskNames, if not nil, matches the names that requests have for the task of the finding.
+	taskNames *regexp.Regexp
 	// failsAnew reports whether a request has got an error that did not occur before the first fault.
 	failsAnew func(*wire.Request) bool
 	// slow is the time from which a message counts as delayed.
@@ -106,36 +108,6 @@ func (x *excerpt) followWait(s verdict.Symptom) {
 			x.from = min(x.from, call.From)
 		}
 	}
-}
-
-// followTask limits the excerpt to the task of a finding, or else to the replica that has stopped. It keeps the
-// requests that name the task, that a fault has hit, that have failed, or that are next to an event of the task.
-func (x *excerpt) followTask(f finding.Finding) {
-	const near = 2 * limits.WorkSlack
-	first, _ := f.Interval()
-	id := f.Symptom.Task
-	x.from, x.clients = first-near, []int{f.Symptom.Client}
-	for _, i := range x.cited {
-		if e := &x.History[i]; e.Op == history.OpTask {
-			x.clients = appendNew(x.clients, e.Client)
-		}
-	}
-	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.Kind == Work && s.First.Task != id })
-	name := regexp.MustCompile(`\b` + regexp.QuoteMeta(wire.Shorten(id)) + `\b`)
-	x.requests = slices.DeleteFunc(x.requests, func(q wire.Request) bool {
-		switch {
-		case max(q.Sent, q.Answered) < x.from && q.Fault == "":
-			return true
-		case id == "":
-			return q.Client != f.Symptom.Client
-		case q.Fault != "", x.failed(&q) && x.hasClient(q.Client), len(id) > 2 && name.MatchString(q.Text+" "+q.Reply): // a shorter ID may be any number
-			return false
-		}
-		return !slices.ContainsFunc(x.cited, func(i int) bool {
-			e := &x.History[i]
-			return e.Op == history.OpTask && e.Client == q.Client && (q.Answered-e.Time()).Abs() < near
-		})
-	})
 }
 
 func (x *excerpt) hasLock(name string) bool { return name == "" || slices.Contains(x.locks, name) }
@@ -361,11 +333,15 @@ func (x *excerpt) requestLines() (lines []*Line) {
 		if q.Answered > end {
 			q.Answered = 0
 		}
+		if q.Replied > end {
+			q.Replied = 0
+		}
 		if q.Delivered > end {
 			q.Delivered, q.Reply = 0, ""
 		}
 		l := Line{Kind: Request, Client: q.Client, Text: x.short.request(q.Text), Reply: x.short.request(q.Reply), effect: q.Fault, order: len(x.History)}
 		l.failed, l.newError = failed, x.failsAnew(&q)
+		l.namesTask = x.namesTask(&q)
 		l.frees = (q.Deletes != nil || q.Releases != wire.Hold{}) && q.Outcome() == wire.Applied
 		if q.Fault != "" {
 			if i := slices.IndexFunc(x.History, func(e history.Event) bool { return aimedAt(&e, &q) }); i >= 0 {
@@ -434,6 +410,9 @@ func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
 		later.order, later.At, later.Notes = -1, q.Answered, []string{"reply to the request of " + Time(l.At)}
 		later.late = len(x.during(Fault, q.Client, q.Answered-back/2)) > 0 // or else the server let it wait
 		return []*Line{&l, &later}
+	case l.Unanswered && q.Replied-q.Delivered >= slow: // the server let it wait, and then the reply was lost
+		l.At = q.Replied
+		l.Notes = append(l.Notes, "sent at "+Time(q.Sent), "gets no reply")
 	case l.Unanswered:
 		l.Notes = append(l.Notes, "gets no reply")
 	}

@@ -40,6 +40,8 @@ type Line struct {
 	// failed reports that the request was lost or held up, or has a newError, which is one that came only after a fault.
 	// frees reports that it deleted or released something.
 	failed, newError, frees bool
+	// namesTask reports that the request or its reply refers to the task of the finding.
+	namesTask bool
 	// waits reports that the line belongs to an acquire that had to wait for too long.
 	waits bool
 	// effect is that of the fault, if Faulted. redundant reports that another line shows the same fault.

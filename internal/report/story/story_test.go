@@ -325,3 +325,45 @@ func TestReplyAfterTheFaultOfAnotherClientFollowsIt(t *testing.T) {
 	r.event(0, history.OpCrash, history.Info).At -= int64(time.Millisecond)
 	r.want(t, 10, `c0 crashes.*\nc1 INSERT job -> 1 row`)
 }
+
+// taskStory returns the story of the task job7, with a line of text for each of its lines.
+func (r *recorder) taskStory(limit int) (text string) {
+	r.Params.Kind = history.KindTasks
+	symptom := verdict.Symptom{Kind: verdict.RanTwice, Task: "job7", At: r.now, Events: r.cited}
+	for _, l := range Of(finding.Finding{Run: &r.Result, Symptom: symptom}, limit).Lines {
+		text += fmt.Sprintf("%s %s -> %s [%s]\n", l.Who(), l.Text, l.Reply, l.Note())
+	}
+	return text
+}
+
+// Many queues encode the ID that the worker prints, and know the task by a random one of their own.
+func TestStoryFollowsTheQueuesOwnIDOfATask(t *testing.T) {
+	r := newProbe()
+	r.request(0, "BEAT 77aa..88bb", "1")
+	r.now += time.Second
+	r.request(0, "CLAIM 77aa..88bb", "06b3..2fda")
+	r.event(0, history.OpTask, history.Invoke).Task = "job7"
+	r.cite()
+	r.now += time.Second
+	r.request(2, "REQUEUE 06b3..2fda", "1")
+	r.request(0, "BEAT 77aa..88bb", "1")
+	r.now += time.Second
+	r.event(1, history.OpTask, history.Invoke).Task = "job7"
+	r.cite()
+	if text := r.taskStory(2); !strings.Contains(text, "c2 REQUEUE") || strings.Contains(text, "BEAT") {
+		t.Errorf("want the requeue, and no heartbeat, in\n%s", text)
+	}
+}
+
+func TestStoryHasTheRequestThatTookATaskWhichNeverBegan(t *testing.T) {
+	r := newProbe()
+	pop := r.request(1, "BRPOP jobs", "an encoded task")
+	pop.Answered, pop.Replied = 0, time.Second+2*time.Millisecond
+	r.now = time.Second
+	r.event(0, history.OpSubmit, history.Info).Task = "job7"
+	r.cite()
+	r.now += time.Minute
+	if text := r.taskStory(4); !regexp.MustCompile(`from the load.*\nc1 BRPOP jobs -> an encoded task .*gets no reply`).MatchString(text) {
+		t.Errorf("want the reply after the submission in\n%s", text)
+	}
+}
