@@ -279,6 +279,22 @@ func TestFailureInAStallBlamesNoFault(t *testing.T) {
 	}
 }
 
+// A stall delays requests, but sets no clock.
+func TestFailureInAStallIsNoPartOfAWrongClock(t *testing.T) {
+	late := symptoms(verdict.LateWork)
+	e, _ := applicationEngine(history.KindLeader)
+	outage := e.named["server/0/store-down"]
+	stalled := e.runOf(outage, late)
+	stalled.Params.TTL, stalled.Params.Stalls = time.Second, []history.Stall{{From: 0, To: time.Second}}
+	for _, r := range []*executor.Result{stalled, e.runOf(outage, outcome{}), e.runOf(outage, outcome{})} {
+		e.Adopt(r)
+	}
+	e.playAll(t, map[string]outcome{"leader/0/clock-jump": late}, "leader/0/clock-jump")
+	if got := stories(e.summarize()); len(got) != 2 {
+		t.Errorf("found %q, want two findings", got)
+	}
+}
+
 // A lock that excludes nobody fails every probe. A stall may leave just those without a fault undecided.
 func TestNoFaultIsBlamedWhileARunWithoutOneIsInDoubt(t *testing.T) {
 	e, _ := applicationEngine(history.KindLeader)

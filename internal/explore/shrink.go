@@ -189,10 +189,10 @@ func (f *failure) showsWithoutFault(to *group) bool {
 }
 
 // sharesRequest reports whether f and "to" have the same symptom at the same request. A fluke says
-// nothing about a request, so it matches any.
+// nothing about a request, so it matches any. But no stall does what a wrong clock does.
 func (f *failure) sharesRequest(to *group) bool {
 	shared := func(request string) bool { return slices.Contains(to.origin.Requests, request) }
-	return f.isLike(to) && (f.fluke() || slices.ContainsFunc(f.origin.Requests, shared))
+	return f.isLike(to) && (f.fluke() && !shared(workload.ClockReading) || slices.ContainsFunc(f.origin.Requests, shared))
 }
 
 // hasCallsOf reports whether the probe of f has the script of other, or makes all of the unusual calls
