@@ -1,7 +1,8 @@
+import os
 import time
 
 
 def work(id):
-    print(f"begin {id}", flush=True)
+    os.write(1, f"begin {id}\n".encode())
     time.sleep(0.3)
-    print(f"end {id}", flush=True)
+    os.write(1, f"end {id}\n".encode())
