@@ -370,6 +370,9 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 500-501 fail Held Try", "stuck-waiter"},
 	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 8999-", "stuck-waiter"},
 	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; acquire c2 7000-7001", "stuck-waiter"},
+	// An error shows nothing about the lock, unless the server was asked.
+	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; cut! c2 11-12; acquire c2 7000-7001 fail", "stuck-waiter"},
+	{"renewed; End=9000; acquire c1 0-1; acquire c0 2-; crash c1 10; cut! c2 11-12; acquire c2 7000-7001 fail; request! c2 7001", "stuck"},
 	// A waiter that backs off is only slow, for up to four times its longest pause, and until its next request.
 	{"renewed; " + backingOff + "request! c0 14000; acquire c0 2-14001", "[slow-waiter]"},
 	{"renewed; End=20020; " + backingOff + "acquire c0 2-", "[slow-waiter]"},

@@ -223,6 +223,19 @@ func TestInterruptWithdrawsNothing(t *testing.T) {
 	}
 }
 
+// A restart of the server breaks the connection of a waiter, in whichever step of the victim it comes.
+func TestWaiterThatNeverReconnectsIsOneFinding(t *testing.T) {
+	e, stuck := testEngine(), verdict.Symptom{Kind: verdict.StuckWaiter}
+	reset := script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: fault.Fault{Effect: fault.ResetReply}}
+	restart := script.Probe{Script: "A.acquire+pass", Point: script.Point{Step: script.StepHold}}
+	restart.Fault = fault.Fault{Effect: fault.StoreRestart, Target: fault.Store}
+	e.addFailure(reset, stuck)
+	e.addFailure(restart, stuck)
+	if got := stories(e.summarize()); len(got) != 1 {
+		t.Errorf("found %q", got)
+	}
+}
+
 // Each of the two probes contains the continuation of the other, which explains neither.
 func TestBugThatShowsAloneIsNoSideEffect(t *testing.T) {
 	e := testEngine()

@@ -47,6 +47,10 @@ func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 		// A follow-up may only reveal what the first fault has left behind.
 		o.Requests = append(o.Requests, string(p.FindStep().Call))
 	}
+	if s.Kind == verdict.StuckWaiter && p.Fault.Target == fault.Store {
+		// Whatever the victim was doing, the fault has hit the waiter's requests too.
+		o.Requests = append(o.Requests, string(script.Acquiring))
+	}
 	switch second := p.Second; {
 	case second == script.CutOff:
 		o.Parts = append(o.Parts, workload.ProbeName(script.Point{Step: script.StepHold}, fault.Partition, script.Stays))

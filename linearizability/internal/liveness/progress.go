@@ -119,7 +119,7 @@ func checkStuck(p *timeline.Pass, d *demand, bound time.Duration) bool {
 func askedAnew(p *timeline.Pass, d *demand, free time.Duration, late index.Span) (newcomer *index.Call, stuck bool) {
 	for _, k := range p.Index.ByName[d.last.Lock].Acquires {
 		switch {
-		case k.From < free || k.From > late.To:
+		case k.From < free || k.From > late.To || failedByItself(p, k):
 		case k.Succeeded() && k.Client != d.last.Client && d.From <= k.From && k.To <= d.To && p.Running(k.From, k.To) <= p.Expiry:
 			return k, false
 		// An earlier refusal proves nothing, because the last holder's lease may not have expired yet.
@@ -128,6 +128,13 @@ func askedAnew(p *timeline.Pass, d *demand, free time.Duration, late index.Span)
 		}
 	}
 	return newcomer, newcomer != nil
+}
+
+// failedByItself reports whether a fault has hit the client of the acquire k, and k then ended with an error
+// without asking the server. That happens on a connection that is gone, and shows nothing about the lock.
+func failedByItself(p *timeline.Pass, k *index.Call) bool {
+	scope, _ := p.FaultScope(k.Client, k.From)
+	return scope == limits.ThisClient && mayRetry(k) && !p.Index.Events[k.Ended].Held && len(p.RequestsOf(k)) == 0
 }
 
 // slowWaiter returns the warning that the acquire k had left a free lock alone until the given time.
