@@ -274,7 +274,8 @@ func (x *excerpt) changes(e *history.Event) bool {
 	case history.OpRenew, history.OpOutput, history.OpStart, history.OpExit: // a program may restart again and again
 		return false
 	}
-	return e.Phase != history.Invoke && !e.Held && !slices.Contains(quietOps, e.Op)
+	notGranted := e.Op == history.OpAcquire && e.Phase != history.OK
+	return e.Phase != history.Invoke && !notGranted && !e.Held && !slices.Contains(quietOps, e.Op)
 }
 
 // qualifiers returns what tells an event from others like it, in parentheses: its lock, thread, grant and token.

@@ -367,3 +367,12 @@ func TestStoryHasTheRequestThatTookATaskWhichNeverBegan(t *testing.T) {
 		t.Errorf("want the reply after the submission in\n%s", text)
 	}
 }
+
+func TestRepeatedErrorIsCounted(t *testing.T) {
+	r := newProbe()
+	for range 20 {
+		r.event(0, history.OpAcquire, history.Invoke)
+		r.event(0, history.OpAcquire, history.Fail).Detail = "the connection is closed"
+	}
+	r.want(t, 4, `acquire fails: the connection is closed.*x20 until`)
+}
