@@ -202,15 +202,17 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 // first run may show no failure even if the job does fail on a held lock. For example, c0 finishes
 // its work and releases the lock while c1 is still starting, so c1 never finds the lock held.
 //
-// A held lock must be able to explain every failure in the run, and at least one failure must
-// clearly be due to the lock. The startup parameter is the time from the start of a process to its
-// first unit of work.
+// A held lock must be able to explain every failure in the run whose requests show no other cause,
+// and at least one failure must clearly be due to the lock. The startup parameter is the time from the
+// start of a process to its first unit of work.
 func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request, startup time.Duration) bool {
 	all := lifetimes(h)
 	shown := false
 	for _, l := range all {
 		switch {
 		case !l.failed():
+		case c.failedOtherwise(l, requests):
+			// The checker blames this failure in any case; see markExits.
 		case c.wasRefusedLock(l, requests):
 			shown = true
 		case c.heldOut(l, all, requests):

@@ -359,6 +359,10 @@ func TestFailsIfHeldInLaterRun(t *testing.T) {
 	if w := converse("orders"); w.failsIfHeldLater(race, nil, 0) || !w.failsIfHeldLater(again, nil, 0) {
 		t.Error("a race at the start is not told from a failure during another's work")
 	}
+	// The first failure is a bug. That does not make the second one, which is due to the lock, a bug too.
+	if w := converse("orders", "1 CREATE TABLE versions () -> error 42P07"); !w.failsIfHeldLater(again, w.log.Since(0), 0) {
+		t.Error("a failure with another cause hides that the job fails if the lock is held")
+	}
 }
 
 // c1 fails while c0 migrates. Later it fails again, while a process that finds nothing to do has the lock.
