@@ -280,6 +280,8 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; outage! c0 0-10; acquire c1 10010-10011; lost c1 11000", ""},
 	{"renewed; outage! c0 0-10; acquire c1 10011-10012; lost c1 11000", "lease-lost"},
 	{"deadline; acquire c1 0-2000; expire c1 2000", "expired-grant"},
+	{"fixed deadline; acquire c0 0-4; expire c0 4; skew! c0 7-2000", ""}, // a deadline by the wall clock has jumped back
+	{"fixed deadline; acquire c0 0-4; expire c0 4; skew! c1 7-2000", "expired-grant"},
 	{"deadline; request! c1 1; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant?"},
 	{"deadline; request! c1 1050; request! c1 1999; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant?"},
 	{"deadline; request! c1 1999; acquire c1 0-2000; expire c1 2000; stall c-1 1000-1400", "expired-grant"},

@@ -74,7 +74,11 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 	// The acquire may also have waited at the server behind another client that had a fault.
 	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
 	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, limits.LongStall(p.Lease))
-	if p.Exempts(heldUp || hindered(p, h, h.From), index.ExemptDisturbed) {
+	// If the client's clock jumps ahead later, a lease that it times seems to have ended long before.
+	backdated := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+		return f.Impact() == fault.Skews && f.Target == h.Client && f.Overlaps(h.From, h.From+p.Expiry)
+	})
+	if p.Exempts(heldUp || backdated || hindered(p, h, h.From), index.ExemptDisturbed) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
