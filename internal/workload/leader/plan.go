@@ -212,14 +212,12 @@ func probesOfFirstRun(calm *executor.Result) (probes []script.Probe, cut bool) {
 	starting, leading, _ := splitRequests(calm)
 	work := calm.Scenario.Probe.Profile.Work
 	sites, cut := startSites(starting)
-	works := time.Duration(first(calm.History, history.OpWork, script.Victim).At)
-	beforeWork, _ := startSites(slices.DeleteFunc(slices.Clone(starting), func(q wire.Request) bool { return q.Sent >= works }))
 	return slices.Concat(
 		Probes(work, Params(calm.Scenario).TTL),
 		lateReplyProbes(work, Leader, renewalSite(leading)),
 		StartProbes(sites, work.Job),
 		lateReplyProbes(work, Starting, sites...),
-		waitingProbes(work, beforeWork),
+		waitingProbes(work, idleSites(calm)),
 	), cut
 }
 
@@ -310,6 +308,25 @@ func startSites(requests []wire.Request) (sites []fault.Trigger, cut bool) {
 		}
 	}
 	return sites, false
+}
+
+// idleSites is like startSites, for the requests of the last process that found nothing to do in the run
+// without faults. That process did not have to wait, so none of its requests is a poll.
+func idleSites(calm *executor.Result) (sites []fault.Trigger) {
+	for _, l := range slices.Backward(lifetimes(calm.History)) {
+		if l.firstWork > 0 || l.exit.Phase != history.OK {
+			continue
+		}
+		seen := map[string]int{} // the number of requests with each operation so far
+		for _, q := range calm.Requests {
+			if l.hasSent(q) && !q.Background && len(sites) < maxStartSites {
+				seen[q.Op]++
+				sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
+			}
+		}
+		break
+	}
+	return sites
 }
 
 func hasOp(requests []wire.Request, op string) bool {

@@ -22,8 +22,8 @@ const (
 	Starting = "starting"
 	// Takeover is like Starting, but a leader has crashed before and left its expired lock behind.
 	Takeover = "takeover"
-	// Waiting means that the fault hits the victim of a job that is done only once, while the victim
-	// waits for another replica to do that job, or finds out that it is done.
+	// Waiting means that the fault hits the victim of a job that is done only once, when the victim
+	// has waited for another replica to finish that job.
 	Waiting = "waiting"
 	// Leader means that the fault hits the victim while it is the leader.
 	Leader = "leader"
@@ -183,7 +183,7 @@ func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
 }
 
 // waitingProbes returns the probes of the step Waiting. Each element of the requests parameter aims a
-// fault at one of the requests that a replica sends before it works. The fault is an error reply, which
+// fault at one of the requests of a replica that finds nothing to do. The fault is an error reply, which
 // reaches the application, whereas its client library may hide a broken connection. A replica must not
 // take that error to mean that the job is still to be done.
 func waitingProbes(work history.Work, requests []fault.Trigger) (probes []script.Probe) {

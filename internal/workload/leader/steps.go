@@ -40,8 +40,7 @@ func (g *group) playScript() {
 		g.disturbStart(victim, contender)
 		g.watchSurvivor(victim, contender)
 	case g.probe.Point.Step == Waiting:
-		g.startLeader(contender)
-		g.disturbWaiting(victim)
+		g.disturbWaiting(victim, contender)
 		g.watch(victim)
 	case g.probe.Reaction == comesBack:
 		// There are two standbys, so the victim need not be the next leader, as watchSurvivor expects.
@@ -336,13 +335,15 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	}
 }
 
-// disturbWaiting plays the step Waiting. It starts the victim of a job, and lets the probe's fault hit one of
-// the requests of its first process.
-func (g *group) disturbWaiting(victim *replica.Replica) {
-	end := g.Arm(g.probe.Fault)
-	defer end()
-	victim.Start()
-	g.Until(g.StartLimit()+g.WorkLimit(), func() bool { return g.Fired() || victim.Status().Exits > 0 })
+// disturbWaiting plays the step Waiting. It starts the victim while the contender does the job, and holds back
+// the victim's requests until the contender has exited. The victim then sends the same requests in every run.
+func (g *group) disturbWaiting(victim, contender *replica.Replica) {
+	g.startLeader(contender)
+	contender.KeepDown()
+	defer contender.Start()
+	defer g.Arm(g.probe.Fault)()
+	g.StartHeld(func() bool { return contender.Status().Exits > 0 }, victim)
+	g.Until(g.WorkLimit(), func() bool { return g.Fired() || victim.Status().Progress > 0 })
 }
 
 // awaitAttempt waits until r works, or has had the time for one attempt to get the lock.
