@@ -135,6 +135,7 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		"a leader that never stops": {history.KindLeader, map[string]outcome{
 			"leader/0/partition": late, "leader/0/pause": late, "leader/1/error-reply": late, "server/0/store-down": late,
 			"leader/0/pause/terminate": late.following(fault.Terminate), "leader/0/partition/comes-back": late,
+			"leader/1/delay-request/comes-back": late,
 		}, []string{"late-work in leader/0/partition"}},
 		"and one that compares wall clocks too": {history.KindLeader, map[string]outcome{
 			"leader/0/partition": late, "standby/0/clock-jump/slow-leader": late.following(fault.Latency),

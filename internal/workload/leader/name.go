@@ -84,7 +84,7 @@ const (
 // Trace returns the origin of a symptom.
 func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	p := *r.Scenario.Probe
-	o := workload.Origin{Requests: requestsOf(p, w.Name(r, s)), Parts: workload.WithoutAdditions(p)}
+	o := workload.Origin{Requests: requestsOf(p, w.Name(r, s), s.Client), Parts: workload.WithoutAdditions(p)}
 	if slices.Contains(o.Requests, atRace) && p.HasFault() {
 		o.Parts = append(o.Parts, replica.Together) // the same race, left to chance
 	}
@@ -101,8 +101,9 @@ func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	return o
 }
 
-// requestsOf returns the requests at which a failure of p with the mechanism m may have arisen.
-func requestsOf(p script.Probe, m workload.Mechanism) []string {
+// requestsOf returns the requests at which a failure of p with the mechanism m may have arisen. The
+// given client shows the failure.
+func requestsOf(p script.Probe, m workload.Mechanism, client int) []string {
 	// A race and a late grant explain two leaders. If nobody works, the delay has only made a request fail.
 	stuck := m.Symptom == verdict.Stuck
 	switch {
@@ -116,7 +117,8 @@ func requestsOf(p script.Probe, m workload.Mechanism) []string {
 		return []string{atRace}
 	case !stuck && p.Reaction == cutOff:
 		return []string{atLateGrant}
-	case p.Fault.Effect == fault.Terminate, p.Reaction == replica.Terminated, p.Reaction == comesBack:
+	case p.Fault.Effect == fault.Terminate, p.Reaction == replica.Terminated, p.Reaction == comesBack && client != script.Victim:
+		// A former leader that comes back can harm only its successor by a release.
 		return []string{atRelease}
 	case p.Fault.Target == fault.Store:
 		return []string{atRenewal, atAttempt}
