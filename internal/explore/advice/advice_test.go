@@ -91,6 +91,16 @@ func TestLeaderThatIsToldItHasTheLock(t *testing.T) {
 	}
 }
 
+// A standby must replace a record that names another replica.
+func TestOnlyAFormerLeaderIsToldToCheckTheOwner(t *testing.T) {
+	for first, advised := range []bool{true, false} {
+		h := history.Events{works(1*ms, first), works(1100*ms, 2), did(1200*ms, 0, history.OpClaim)}
+		if got := onLast(verdict.Overwrite, h); (got != "") != advised {
+			t.Errorf("if c%d led first, c0 is told %q", first, got)
+		}
+	}
+}
+
 func TestRepeatedJob(t *testing.T) {
 	finished := history.Events{
 		works(1*ms, 1), did(2*ms, 0, history.OpStart), asks(3*ms, 0), works(500*ms, 1),

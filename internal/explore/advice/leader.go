@@ -30,7 +30,7 @@ var ofLeaders = []piece{
 	},
 	{lateWork, worksAfterPause, "Check the lease before each unit of work, and stop as soon as the server names another holder."},
 	{lateWork, neverRenews, "Renew the lease during the work, or finish within it."},
-	{kinds{verdict.Overwrite}, nil, "Write or release the lock only if the record that is replaced still names this replica."},
+	{kinds{verdict.Overwrite}, hadLed, "Write or release the lock only if the record that is replaced still names this replica."},
 	{kinds{verdict.StaleHolder}, outlivesFixedLease, finishInTime},
 	{kinds{verdict.StaleHolder}, nil, "Work that is under way cannot be stopped. " + fencingToken},
 	{kinds{verdict.RanTwice}, repeatedOnError, "An error does not mean that the job is still to be done. Ask again, or exit."},
@@ -205,6 +205,10 @@ func neverRenews(x *scene) string {
 	waited := x.did(rival.Client, history.OpRequest, units[0], took-x.ttl/4) && took-units[0] > x.ttl/2
 	return sayIf(waited && x.did(x.Client, history.OpRequest, 0, units[0]) && !x.did(x.Client, history.OpRequest, units[0], took),
 		"c%d sent no request for the lock from its first work until c%d took over.", x.Client, rival.Client)
+}
+
+func hadLed(x *scene) string {
+	return sayIf(len(x.workOf(x.Client)) > 0, "c%d had been the leader before.", x.Client)
 }
 
 // repeatedOnError requires that the request failed after the job had been done, because a replica that reads too

@@ -73,6 +73,8 @@ const (
 	atAttempt = "attempt"
 	// atRace is the request that takes the lock, if another replica cuts in.
 	atRace = "race"
+	// atTakeover is the request with which an undisturbed standby takes the lock of a leader that has stopped renewing.
+	atTakeover = "takeover"
 	// atRenewal is a renewal that fails or is late.
 	atRenewal = "renewal"
 	// atLateGrant is a request that succeeds, but whose reply is late.
@@ -85,6 +87,9 @@ const (
 func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	p := *r.Scenario.Probe
 	o := workload.Origin{Requests: requestsOf(p, w.Name(r, s), s.Client), Parts: workload.WithoutAdditions(p)}
+	if takesOverEarly(r, s) {
+		o.Requests = []string{atTakeover}
+	}
 	if slices.Contains(o.Requests, atRace) && p.HasFault() {
 		o.Parts = append(o.Parts, replica.Together) // the same race, left to chance
 	}
@@ -128,6 +133,14 @@ func requestsOf(p script.Probe, m workload.Mechanism, client int) []string {
 	return []string{atAttempt}
 }
 
+// takesOverEarly reports whether s shows a standby, which no fault has hit, taking a lease that is still valid. The
+// leader's fault has then only made way for it, unless that is a wrong clock.
+func takesOverEarly(r *executor.Result, s verdict.Symptom) bool {
+	p, works := r.Scenario.Probe, first(r.History, history.OpWork, s.Client)
+	standby := p.Point.Step == Leader && s.Client != script.Victim && (works.At == 0 || works.Time() > s.At)
+	return s.Kind == verdict.Overwrite && standby && p.Fault.Impact() != fault.Skews
+}
+
 // IDPerProbe returns true, because the calls of an application are not seen.
 func (Workload) IDPerProbe() bool { return true }
 
@@ -143,6 +156,8 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return "The lease is shorter than --ttl"
 	case s.Kind == verdict.RanTwice:
 		return cause + " makes a finished job run again"
+	case takesOverEarly(r, s):
+		return "A standby takes over before the lease has ended"
 	case s.Kind == verdict.Overwrite:
 		return cause + " overwrites a valid lease"
 	case p.Fault.Effect == fault.KillMain && (s.Kind != verdict.Stuck || !p.Profile.Permanent):

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -178,6 +179,21 @@ func TestTitleBlamesNoFaultOfAnotherReplica(t *testing.T) {
 	r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: fault.Crash}}
 	if got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.StaleHolder, Client: 1}); strings.Contains(got, "crash") {
 		t.Errorf("got %q", got)
+	}
+}
+
+// A standby that counts the lease wrongly shows that in any takeover, whichever fault has stopped the leader.
+func TestEarlyTakeoverIsNotBlamedOnTheLeadersFault(t *testing.T) {
+	early := verdict.Symptom{Kind: verdict.Overwrite, Client: 1, At: 3000 * ms}
+	for effect, want := range map[fault.Effect]string{
+		fault.KillMain: atTakeover, fault.Partition: atTakeover, fault.ClockJump: workload.ClockReading,
+	} {
+		r := guessedRun(works(0, 1000*ms, 2000*ms), works(1, 3100*ms, 4000*ms))
+		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: effect}}
+		got, title := (Workload{}).Trace(r, early).Requests, (Workload{}).Title(r, early)
+		if len(got) != 1 || got[0] != want || strings.HasPrefix(title, "A standby") != (want == atTakeover) {
+			t.Errorf("%s: %q arose at %q, want %q", effect, title, got, want)
+		}
 	}
 }
 
