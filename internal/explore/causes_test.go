@@ -293,6 +293,22 @@ func TestFailureInAStallBlamesNoFault(t *testing.T) {
 	}
 }
 
+// Short stalls add up in most runs on a small host. They must not hide a rare bug in another finding.
+func TestRareFailureAmongShortStallsIsItsOwnFinding(t *testing.T) {
+	lost := symptoms(verdict.TaskLost)
+	e, _ := applicationEngine(history.KindTasks)
+	shutdown := e.named["work/0/terminate"]
+	busy := e.runOf(shutdown, lost)
+	busy.Params.TTL, busy.Params.Stalls = time.Second, []history.Stall{{From: 0, To: time.Second / 2}}
+	for _, r := range []*executor.Result{busy, e.runOf(shutdown, outcome{}), e.runOf(shutdown, outcome{})} {
+		e.Adopt(r)
+	}
+	e.playAll(t, map[string]outcome{"claim/1/reset-reply": lost}, "claim/1/reset-reply")
+	if got := stories(e.summarize()); len(got) != 2 {
+		t.Errorf("found %q, want two findings", got)
+	}
+}
+
 // A stall delays requests, but sets no clock.
 func TestFailureInAStallIsNoPartOfAWrongClock(t *testing.T) {
 	late := symptoms(verdict.LateWork)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -158,9 +159,15 @@ func (f *failure) needsRepetition() bool {
 // rare reports whether f has not recurred, although its probe was repeated as often as allowed.
 func (f *failure) rare() bool { return !recurs(f.sightings) && f.usedUp() }
 
-// onlyInStall reports whether f is rare, and the host stalled for long in the run that showed it. The
-// stall may then have provoked f, for example by making a request time out.
-func (f *failure) onlyInStall() bool { return f.rare() && workload.Stalled(f.run()) }
+// followsStall reports whether the host stalled for a whole lease before f first showed. The stall may then
+// have provoked f, as a pause would. Shorter stalls say nothing, because most runs on a small host have some.
+func (f *failure) followsStall() bool {
+	p := &f.run().Params
+	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool { return s.From < f.symptom.At && s.To-s.From >= p.TTL })
+}
+
+// onlyInStall reports whether f is rare, and may have been provoked by a stall.
+func (f *failure) onlyInStall() bool { return f.rare() && f.followsStall() }
 
 // fluke reports whether f is probably due to a stall, recorded or not, and not to its probe.
 func (f *failure) fluke() bool { return f.onlyInStall() || f.rare() && !f.confirmsItself() }

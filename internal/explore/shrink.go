@@ -102,8 +102,8 @@ func (e *engine) causeInDoubt(f *failure) bool {
 }
 
 // mayNeedNoFault reports whether the runs so far suggest that the failure f of an application shows without
-// its fault too. Either the host stalled for a whole lease in the only run that has shown f, or a stall has
-// left the same symptom undecided in a probe without a fault.
+// its fault too. Either f has shown only after a stall, or a stall has left the same symptom undecided in a
+// probe without a fault.
 func (e *engine) mayNeedNoFault(f *failure) bool {
 	if !f.run().Params.HasReplicas() || !f.blamed.HasFault() {
 		return false
@@ -112,9 +112,7 @@ func (e *engine) mayNeedNoFault(f *failure) bool {
 		_, in := x.doubt()
 		return in != nil && !x.probe.HasFault() && slices.ContainsFunc(in.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Kind == f.symptom.Kind })
 	}
-	p := &f.run().Params
-	stalled := slices.ContainsFunc(p.Stalls, func(s history.Stall) bool { return s.From < f.symptom.At && s.To-s.From >= p.TTL })
-	return stalled && !recurs(f.sightings) || slices.ContainsFunc(e.entries, undecided)
+	return f.followsStall() && !recurs(f.sightings) || slices.ContainsFunc(e.entries, undecided)
 }
 
 // contains reports whether part is what remains of the probe x without some of its calls, or without
