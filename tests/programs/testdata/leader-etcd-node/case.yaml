@@ -6,4 +6,4 @@ bug:
   file: leader.js
   replace: ".lease(id)"
   with: ""
-  title: '^A crash leaves nobody working'
+  title: '^A (crash|partition) leaves nobody working'
