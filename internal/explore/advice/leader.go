@@ -184,7 +184,9 @@ func worksWhileCutOff(x *scene) string {
 	if has {
 		lost = min(lost, rival.Time())
 	}
-	return sayIf(ok && lostMeanwhile && f.to-f.from > x.ttl/2 && x.ledBefore(f.from) && x.worksUnconfirmed(f, lost),
+	// A rival that comes at the very start of the fault has got the lock in another way.
+	mayHaveExpired := f.to-f.from > x.ttl/2 && lost-f.from > x.ttl/4
+	return sayIf(ok && lostMeanwhile && mayHaveExpired && x.ledBefore(f.from) && x.worksUnconfirmed(f, lost),
 		"c%d went on working although the server had not answered it for long enough to lose the lock.", x.Client)
 }
 
