@@ -25,8 +25,8 @@ type program struct {
 	Probe string `yaml:"probe"`
 	// Bug turns a correct program into its twin. A public program has none.
 	Bug *bug `yaml:"bug"`
-	// Judged says why each violation of a public program is true. Its keys are the kinds of the findings,
-	// which are their IDs up to the first colon.
+	// Judged says for each violation of a public program whether it is true or too harsh, and why. Its keys
+	// are the kinds of the findings, which are their IDs up to the first colon.
 	Judged map[string]string `yaml:"judged"`
 }
 
@@ -120,8 +120,13 @@ func TestEachProgramHasATwin(t *testing.T) {
 
 func TestPublicProgramsAreDescribed(t *testing.T) {
 	for _, folder := range folders(t, publicPrograms) {
-		_, err := read(folder)
+		p, err := read(folder)
 		must(t, err)
+		for kind, judgment := range p.Judged {
+			if !strings.HasPrefix(judgment, "True") && !strings.HasPrefix(judgment, "Too harsh") {
+				t.Errorf("%s: %s is neither true nor too harsh; a false finding is a bug in locksim", folder, kind)
+			}
+		}
 	}
 }
 

@@ -4,3 +4,7 @@ probe: >-
   --backend redis --ttl 3s --task '^begin (\S+)' --done '^end (\S+)'
   --load 'venv/bin/python load.py'
   -- venv/bin/python -m docket worker --url {url} --tasks tasks:tasks --redelivery-timeout 2s
+judged:
+  task/interrupted/ran-twice: >-
+    True, though at-least-once delivery allows repetitions. Worker._execute takes a failed acknowledgment for a failed
+    task, and retries a task that another worker has completed.
