@@ -58,6 +58,9 @@ func lifetimes(h history.Events) (all []*lifetime) {
 // failed.
 func (l *lifetime) failed() bool { return l.exit.Phase == history.Fail }
 
+// finished reports whether the process has worked, and has exited successfully.
+func (l *lifetime) finished() bool { return l.firstWork > 0 && l.exit.Phase == history.OK }
+
 // hasSent reports whether the process l has sent q. The process must have exited.
 func (l *lifetime) hasSent(q wire.Request) bool {
 	return q.Client == l.client && l.started <= int64(q.Sent) && int64(q.Sent) <= l.exit.At
@@ -242,7 +245,6 @@ func (l *lifetime) lostNoRace(all []*lifetime, startup time.Duration) bool {
 	// of the doubt. Work is short if a successful process worked for less than twice the start-up
 	// time.
 	return slices.ContainsFunc(all, func(o *lifetime) bool {
-		finished := o.firstWork > 0 && o.exit.Phase == history.OK
-		return finished && 2*startup > time.Duration(o.lastWork-o.firstWork)
+		return o.finished() && 2*startup > time.Duration(o.lastWork-o.firstWork)
 	})
 }

@@ -166,6 +166,22 @@ func TestJobs(t *testing.T) {
 	})
 }
 
+// The second replica of the first run does the job too, since it has looked too early. Later ones find nothing to do.
+func TestJobThatRunsTwiceAtFirstIsStillDoneOnce(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const job = "test -e {shared}/done && exit; " +
+		"flock {shared}/lock sh -c 'for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; touch {shared}/done'"
+	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together")
+	if err != nil {
+		t.Fatal(err)
+	}
+	apptest.SkipIfStalled(t, s)
+	if got := apptest.Violations(s); s.Profile.Work.Once == 0 || strings.Contains(got, "stuck") {
+		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
+	}
+}
+
 // No fault of the network reaches a job that has its lock from elsewhere, and connects only after its work.
 func TestJobThatConnectsLastIsRefused(t *testing.T) {
 	t.Parallel()

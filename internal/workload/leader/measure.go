@@ -79,8 +79,15 @@ func (g *group) firstRun() {
 		// reason. Only the process that is started after that exit is sure to ask after the victim
 		// has gone.
 		g.Kill(victim)
-		before := contender.Status().Exits
-		g.Until(replica.FirstStartLimit, func() bool { return contender.Status().Units > 0 || contender.Status().Exits > before+1 })
+		gone, before := g.Now(), contender.Status().Exits
+		exitedTwice := func() bool { return contender.Status().Exits > before+1 }
+		g.Until(replica.FirstStartLimit, func() bool { return contender.Status().Units > 0 || exitedTwice() })
+		// A process that ran beside the victim may have worked only because of a bug. So it takes a later one
+		// to show that the job can be repeated. None comes if the contender turns out to be a service.
+		g.Until(leastWatch+2*replica.RestartDelay, func() bool {
+			s := contender.Status()
+			return s.Started > gone && s.Progress > s.Started || exitedTwice()
+		})
 	}
 }
 
@@ -118,7 +125,9 @@ func (g *group) measure(r *executor.Result) error {
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	work := &m.Work
 	exit := first(r.History, history.OpExit, victim.Index())
-	work.Job = exit.Phase == history.OK
+	// A bug may have made the victim fail, so any process that has finished its work shows a job.
+	processes := lifetimes(r.History)
+	work.Job = exit.Phase == history.OK || slices.ContainsFunc(processes, (*lifetime).finished)
 	g.measureLock(r)
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	began, last, every := firstWork(r.History)
@@ -159,8 +168,8 @@ func (g *group) measure(r *executor.Result) error {
 	switch {
 	case contender.Status().Asked == 0 && !succeeds:
 		return g.Failure(contender, replica.NeverAsksMessage)
-	case work.Job && !succeeds:
-		// The contender never worked, although the victim had finished. So the job is done only
+	case work.Job && (!succeeds || endsIdle(processes)):
+		// The contender found nothing to do, once the job had been finished. So the job is done only
 		// once, as a migration is. Work.Once records that, as the time that the work took.
 		work.Once = history.Duration(last - began)
 	case !work.Job && succeeds:
@@ -169,6 +178,17 @@ func (g *group) measure(r *executor.Result) error {
 		return g.explainTwoWorkers(r)
 	}
 	return nil
+}
+
+// endsIdle reports whether the last of the processes that has worked or exited has exited successfully,
+// without any work.
+func endsIdle(processes []*lifetime) bool {
+	for _, l := range slices.Backward(processes) {
+		if l.firstWork > 0 || l.exit.At > 0 {
+			return l.firstWork == 0 && l.exit.Phase == history.OK
+		}
+	}
+	return false
 }
 
 // measureLock finds the pattern that matches the lock's requests, and the length of the lease, and
