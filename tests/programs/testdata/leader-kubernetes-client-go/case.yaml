@@ -3,8 +3,8 @@ build: go build -o leader .
 probe: >-
   --backend kubernetes --work '^reconcile' -- ./leader
 bug:
-  about: The identity is only the host's name, so all replicas on one host take the Lease for their own.
+  about: The work goes on until client-go ends its context, which after a pause takes a whole RenewDeadline.
   file: main.go
-  replace: 'fmt.Sprintf("%s_%d_%d", host, os.Getpid(), time.Now().UnixNano())'
-  with: host
-  title: 'works without the lock, with no fault'
+  replace: " && time.Since(*sent) < renewDeadline"
+  with: ""
+  title: '^A pause.* lets a replica work without the lock'
