@@ -53,4 +53,4 @@ func TestAdvice(t *testing.T) {
 }
 
 // knownCauses are the tables of the histories whose bugs have been traced to a line of their source.
-var knownCauses = []string{"planted", "reported", "scorecard", "tasks-and-files"}
+var knownCauses = []string{"planted", "programs", "reported", "scorecard", "tasks-and-files"}

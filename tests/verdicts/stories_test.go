@@ -51,7 +51,7 @@ func TestStoriesHaveCitedEvents(t *testing.T) {
 
 // Let each symptom of a probe come just before the probe's only fault. The finding must not blame that fault.
 func TestTitlesNameNoLaterFault(t *testing.T) {
-	late := fault.Fault{Effect: fault.Jitter, Amount: 1} // no history has this fault, and the checker excuses little for it
+	late := fault.Fault{Effect: fault.Jitter, Amount: 1} // few histories have this fault, and the checker excuses little for it
 	for _, e := range readEntries(t) {
 		if e.grade == "ok" || e.grade == "unknown" {
 			continue
@@ -60,7 +60,8 @@ func TestTitlesNameNoLaterFault(t *testing.T) {
 			t.Parallel()
 			r := &executor.Result{}
 			r.Params, r.History = readHistory(t, e.file)
-			if !r.Params.Kind.IsProbe() {
+			hasIt := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Fault != nil && e.Fault.Effect == late.Effect })
+			if !r.Params.Kind.IsProbe() || hasIt {
 				return
 			}
 			recorded := r.History
