@@ -293,16 +293,21 @@ func TestFailureInAStallBlamesNoFault(t *testing.T) {
 	}
 }
 
+// adoptRare gives the named probe a run that fails after a stall, with a lease of a second, and repetitions that pass.
+func (e *engine) adoptRare(name string, s outcome, stall time.Duration) {
+	r := e.runOf(e.named[name], s)
+	r.Params.TTL, r.Params.Stalls = time.Second, []history.Stall{{From: 0, To: stall}}
+	e.Adopt(r)
+	for range maxDecided - 1 {
+		e.Adopt(e.runOf(e.named[name], outcome{}))
+	}
+}
+
 // Short stalls add up in most runs on a small host. They must not hide a rare bug in another finding.
 func TestRareFailureAmongShortStallsIsItsOwnFinding(t *testing.T) {
 	lost := symptoms(verdict.TaskLost)
 	e, _ := applicationEngine(history.KindTasks)
-	shutdown := e.named["work/0/terminate"]
-	busy := e.runOf(shutdown, lost)
-	busy.Params.TTL, busy.Params.Stalls = time.Second, []history.Stall{{From: 0, To: time.Second / 2}}
-	for _, r := range []*executor.Result{busy, e.runOf(shutdown, outcome{}), e.runOf(shutdown, outcome{})} {
-		e.Adopt(r)
-	}
+	e.adoptRare("work/0/terminate", lost, time.Second/2)
 	e.playAll(t, map[string]outcome{"claim/1/reset-reply": lost}, "claim/1/reset-reply")
 	if got := stories(e.summarize()); len(got) != 2 {
 		t.Errorf("found %q, want two findings", got)
@@ -313,12 +318,7 @@ func TestRareFailureAmongShortStallsIsItsOwnFinding(t *testing.T) {
 func TestFailureInAStallIsNoPartOfAWrongClock(t *testing.T) {
 	late := symptoms(verdict.LateWork)
 	e, _ := applicationEngine(history.KindLeader)
-	outage := e.named["server/0/store-down"]
-	stalled := e.runOf(outage, late)
-	stalled.Params.TTL, stalled.Params.Stalls = time.Second, []history.Stall{{From: 0, To: time.Second}}
-	for _, r := range []*executor.Result{stalled, e.runOf(outage, outcome{}), e.runOf(outage, outcome{})} {
-		e.Adopt(r)
-	}
+	e.adoptRare("server/0/store-down", late, time.Second)
 	e.playAll(t, map[string]outcome{"leader/0/clock-jump": late}, "leader/0/clock-jump")
 	if got := stories(e.summarize()); len(got) != 2 {
 		t.Errorf("found %q, want two findings", got)
