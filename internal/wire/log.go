@@ -32,7 +32,7 @@ type Request struct {
 	Text  string `json:"text"`
 	Reply string `json:"reply,omitempty"`
 	// Gloss and ReplyGloss, if set, take the place of Text and Reply in a story. They say what those leave out or cut
-	// off, such as the operations of a transaction. Nothing is matched against them, so they may change freely.
+	// off, such as the operations of a transaction. Only a user's patterns are matched against them.
 	Gloss      string `json:"gloss,omitempty"`
 	ReplyGloss string `json:"reply_gloss,omitempty"`
 	// Lease is how long the request asks the server to keep what it writes, such as a key or a session, or 0.

@@ -108,8 +108,17 @@ func (c *Classifier) Attempts(q wire.Request) bool {
 	if q.Background || q.File || transactionStart.MatchString(q.Text) {
 		return false
 	}
-	return c.requestPattern.MatchString(q.Text) || c.pattern.MatchString(q.Text) || c.MatchesReply(q)
+	return matchesText(c.requestPattern, q) || matchesText(c.pattern, q) || c.MatchesReply(q)
 }
+
+// matchesText reports whether pattern matches q without its reply. A user may have copied the pattern
+// from the log or from a story, so both the text and its gloss count.
+func matchesText(pattern *regexp.Regexp, q wire.Request) bool {
+	return pattern.MatchString(q.Text) || q.Gloss != "" && pattern.MatchString(q.Gloss)
+}
+
+// WithReply returns q in the form "TEXT -> REPLY".
+func WithReply(q wire.Request) string { return q.Text + Arrow + q.Reply }
 
 // MatchesLine reports whether a line of output matches the user's pattern of work.
 func (c *Classifier) MatchesLine(line string) bool {
@@ -122,7 +131,7 @@ func (c *Classifier) MatchesReply(q wire.Request) bool {
 	if c.pattern == nil || q.Reply == "" {
 		return false
 	}
-	return !c.pattern.MatchString(q.Text) && c.pattern.MatchString(q.Text+Arrow+q.Reply)
+	return !matchesText(c.pattern, q) && (c.pattern.MatchString(WithReply(q)) || c.pattern.MatchString(WithReply(q.Glossed())))
 }
 
 // IsWork reports whether q is a unit of work: an attempt at work that the server has accepted. The
@@ -139,7 +148,7 @@ func (c *Classifier) IsWork(q wire.Request) bool {
 		// The user's pattern includes this reply, as in "EVAL .* -> 0". So the user has said that the
 		// reply means success, even if it is ambiguous.
 		return true
-	case c.pattern != nil && !c.pattern.MatchString(q.Text):
+	case c.pattern != nil && !matchesText(c.pattern, q):
 		// The pattern asks for a particular reply, and q got another.
 		return false
 	}

@@ -94,3 +94,19 @@ func TestStartOfTransactionIsNoWork(t *testing.T) {
 		}
 	}
 }
+
+// A user copies the pattern from a story, which shows the gloss. The text of a gRPC request has only its size.
+func TestWorkMatchesTheWordsOfAStory(t *testing.T) {
+	write := wire.Request{
+		Op: "KV/Txn", Text: "KV/Txn (95 bytes)", Gloss: "KV/Txn put plan=7 if create(leader) = 3",
+		Reply: "38 bytes", ReplyGloss: "OK", Delivered: 1,
+	}
+	resign := write
+	resign.Gloss, resign.ReplyGloss = "KV/Txn delete leader if create(leader) = 3", "1 deleted"
+	for _, pattern := range []string{"put plan", "Txn .* -> OK"} {
+		c, _ := NewClassifier(pattern, history.Work{}, new(redact.Redactor))
+		if !c.IsWork(write) || c.IsWork(resign) {
+			t.Errorf("%s: the write is work: %t; the resignation is: %t", pattern, c.IsWork(write), c.IsWork(resign))
+		}
+	}
+}

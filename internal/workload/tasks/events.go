@@ -72,9 +72,9 @@ func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
 // noteTask records that r has begun or finished a task, if one of the texts matches --task or
 // --done. It returns the task's ID, or "" if nothing matched.
 //
-// For a line of output, the texts parameter has just that line. For a request it has two texts,
-// such as "LPOP q" and "LPOP q -> job7", because the user's pattern may be written for the request
-// alone or may include the reply. The parameter at is the time of the event, or 0 for the current
+// For a line of output, the texts parameter has just that line. For a request it has several,
+// such as "LPOP q" and "LPOP q -> job7", because the user's pattern may include the reply, and may be
+// written for the request's gloss. The parameter at is the time of the event, or 0 for the current
 // time.
 func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
 	begun := g.taskID(g.tasks.beginPattern, texts...)
@@ -136,7 +136,9 @@ func (g *group) noteTaskRequest(q wire.Request) {
 	// The proxy's log shortens long values, and marks the cut with "..". Two IDs that differ only in
 	// the part that was cut would look the same, and the checker would report one task that ran
 	// twice. So a shortened ID is a set-up error.
-	if id := g.noteTask(r, int64(at), q.Text, q.Text+replica.Arrow+q.Reply); strings.Contains(id, "..") {
+	glossed := q.Glossed()
+	id := g.noteTask(r, int64(at), q.Text, replica.WithReply(q), glossed.Text, replica.WithReply(glossed))
+	if strings.Contains(id, "..") {
 		g.Stop(g.Failure(r, "the ID %s is shortened in the text of its request, and could be mistaken for another; "+
 			"use IDs of fewer than 20 characters, or match lines of output", id))
 	}
