@@ -80,6 +80,25 @@ func workedAt(all []*lifetime, at int64) bool {
 	})
 }
 
+// lastRequest returns when the process l, which has exited, sent its last request, or 0 if it sent none.
+func (l *lifetime) lastRequest(requests []wire.Request) time.Duration {
+	for _, q := range slices.Backward(requests) {
+		if l.hasSent(q) && !q.Background {
+			return q.Sent
+		}
+	}
+	return 0
+}
+
+// gaveUpDuringWork reports whether the failed process l gave up while another was at work. A process may
+// take long to exit, so it also counts if l had sent its last request before the other sent its last.
+func (l *lifetime) gaveUpDuringWork(all []*lifetime, requests []wire.Request) bool {
+	asked := l.lastRequest(requests)
+	return workedAt(all, l.exit.At) || asked > 0 && slices.ContainsFunc(all, func(o *lifetime) bool {
+		return 0 < o.firstWork && o.firstWork < l.exit.At && asked < o.lastRequest(requests)
+	})
+}
+
 var (
 	// sqlError matches an error of PostgreSQL or MySQL in a reply, and captures the error's code.
 	sqlError = regexp.MustCompile(`\berror (\d[0-9A-Z]{3,4})\b`)
@@ -135,9 +154,9 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 // is the case if l never worked, its requests show no other cause, and a possible holder ran at the
 // same time as l.
 func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Request) bool {
-	// A possible holder ran at the same time as l, and has not failed. It need not have worked: a
-	// migration takes its lock even to find that nothing is left to do.
-	holds := func(o *lifetime) bool { return !o.failed() && l.overlaps(o) }
+	// A possible holder ran at the same time as l, and has worked or has not failed. A migration takes
+	// its lock even to find that nothing is left to do.
+	holds := func(o *lifetime) bool { return (o.firstWork > 0 || !o.failed()) && l.overlaps(o) }
 	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !c.failedOtherwise(l, requests)
 }
 
@@ -172,15 +191,15 @@ func (c *classifier) markExits(h history.Events, requests []wire.Request) {
 
 // failsIfHeld reports whether the application exits with an error when another replica holds the
 // lock. It judges by the first run, which measures the application. A held lock must be able to
-// explain every failure in that run. The argument job says whether a replica exits when it has done
-// its work.
+// explain every failure before work in that run; the checker blames a failure at work in any case. The
+// argument job says whether a replica exits when it has done its work.
 func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job bool) bool {
 	all := lifetimes(h)
 	var failed bool    // a process has failed while the lock was held
 	var confirmed bool // the store has refused the lock, or a later process has succeeded
 	for _, l := range all {
 		switch {
-		case !l.failed():
+		case !l.failed(), l.firstWork > 0:
 			succeeded := l.firstWork > 0 || l.exit.Phase == history.OK
 			confirmed = confirmed || failed && succeeded
 		case c.wasRefusedLock(l, requests):
@@ -188,9 +207,9 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 			confirmed = true
 		case c.heldOut(l, all, requests):
 			// A held lock is a possible cause. Count it as the cause only if another process was
-			// still at work when l exited. Otherwise l may have waited until the lock was free, got
-			// it, and then failed for another reason.
-			failed = failed || workedAt(all, l.exit.At)
+			// still at work. Otherwise l may have waited until the lock was free, got it, and then
+			// failed for another reason.
+			failed = failed || l.gaveUpDuringWork(all, requests)
 		default:
 			return false
 		}
@@ -214,12 +233,12 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 	for _, l := range all {
 		switch {
 		case !l.failed():
-		case c.failedOtherwise(l, requests):
+		case l.firstWork > 0, c.failedOtherwise(l, requests):
 			// The checker blames this failure in any case; see markExits.
 		case c.wasRefusedLock(l, requests):
 			shown = true
 		case c.heldOut(l, all, requests):
-			shown = shown || l.lostNoRace(all, startup)
+			shown = shown || l.lostNoRace(all, requests, startup)
 		default:
 			return false
 		}
@@ -230,13 +249,13 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 // lostNoRace reports whether the failed process l counts as having found the lock held, rather than
 // as having lost a race between replicas that start together. The difference matters because failing
 // in such a race, for example to create a table, is a bug that must be reported.
-func (l *lifetime) lostNoRace(all []*lifetime, startup time.Duration) bool {
+func (l *lifetime) lostNoRace(all []*lifetime, requests []wire.Request, startup time.Duration) bool {
 	// Replicas race only while they are starting, before any of them works. So it was no race if l
 	// failed while another process was at work, and one of these is true too:
 	//   - Some process was already at work when l started, so l came too late for a race.
 	//   - Some process that had worked exited while l ran, so l failed long after any race.
 	outlived := func(o *lifetime) bool { return o.firstWork > 0 && l.started < o.exit.At && o.exit.At < l.exit.At }
-	if workedAt(all, l.exit.At) && (workedAt(all, l.started) || slices.ContainsFunc(all, outlived)) {
+	if l.gaveUpDuringWork(all, requests) && (workedAt(all, l.started) || slices.ContainsFunc(all, outlived)) {
 		return true
 	}
 	// A job whose work is short may never meet those conditions. For example, c0 works for 1s, and a

@@ -202,6 +202,30 @@ func TestFailsIfHeld(t *testing.T) {
 	}
 }
 
+// The holder c0 works at 1 and releases at 4. A process of c1 asks at the given time, but exits only after c0.
+func TestFailsIfHeldCountsFromTheLastRequest(t *testing.T) {
+	h := history.Events{
+		{Op: history.OpStart}, {At: 1, Op: history.OpWork}, {At: 2, Client: 1, Op: history.OpStart},
+		{At: 6, Op: history.OpExit, Phase: history.OK}, {At: 7, Client: 1, Op: history.OpExit, Phase: history.Fail},
+		{At: 8, Client: 1, Op: history.OpStart}, {At: 9, Client: 1, Op: history.OpExit, Phase: history.OK},
+	}
+	check := func(asked time.Duration) (first, later bool) {
+		c, requests := converse("orders").classifier, []wire.Request{{Client: 1, Sent: asked, Answered: asked}, {Sent: 4, Answered: 4}}
+		return c.failsIfHeld(h, requests, true), c.failsIfHeldLater(h, requests, 0)
+	}
+	if first, later := check(2); !first || !later {
+		t.Errorf("a process that is slow to exit is blamed: %t, %t", first, later)
+	}
+	if first, later := check(5); first || later {
+		t.Errorf("a process that fails after the release is excused: %t, %t", first, later)
+	}
+	h[3].Phase = history.Fail
+	h = append(h[:6], history.Event{At: 9, Client: 1, Op: history.OpWork})
+	if first, _ := check(2); !first {
+		t.Error("a holder that fails at work gets the blame put on a process that was refused")
+	}
+}
+
 func TestExitsShowTheirCause(t *testing.T) {
 	for line, want := range map[string]history.Failure{
 		"1 SELECT pg_try_advisory_lock(1) -> f":         {Held: true},
