@@ -89,6 +89,11 @@ var descriptions = map[SymptomKind]Description{
 		Effect:     "lets two threads in",
 		NamesCause: true,
 	},
+	EarlyTakeover: {
+		Title:      "A standby takes over before the lease has ended",
+		Effect:     "lets a standby take over early",
+		NamesCause: true,
+	},
 	LeaseDropped: {
 		Title:      "A brief fault costs the holder its lease",
 		Effect:     "costs the holder its lease",

@@ -89,6 +89,9 @@ const (
 	// Overwrite means that a replica wrote the lock's record while the lease of another replica was
 	// valid.
 	Overwrite SymptomKind = "overwrite"
+	// EarlyTakeover is a warning: a replica took the lock before the lease of another had ended, but
+	// that replica had already stopped working.
+	EarlyTakeover SymptomKind = "early-takeover"
 )
 
 // The kinds of symptoms for the replicas of a scheduler or a queue, which share tasks among them.

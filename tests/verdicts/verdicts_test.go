@@ -68,6 +68,7 @@ var mustCite = map[verdict.SymptomKind]string{
 	verdict.RequestsContinue: "request",
 	verdict.LateWork:         "work",
 	verdict.Overwrite:        "claim.*claim",
+	verdict.EarlyTakeover:    "claim.*claim",
 }
 
 // checkCitations checks that every symptom and violation cites events, among them one of each client that it names.

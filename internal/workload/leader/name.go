@@ -49,7 +49,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
 	// Many different faults lead to each of these failures, and all of them show the same problem of
 	// the lock. So blame the lock as a whole, and not the fault of this probe.
-	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || s.Kind == verdict.ShortLease || alwaysStuck {
+	ofLock := []verdict.SymptomKind{verdict.StaleHolder, verdict.Overwrite, verdict.EarlyTakeover, verdict.ShortLease}
+	if slices.Contains(ofLock, s.Kind) || alwaysStuck {
 		return workload.Mechanism{Call: workload.LockCall, Trigger: workload.AnyFault, Symptom: s.Kind}
 	}
 	m := workload.ByFault(p, s)
@@ -156,8 +157,8 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return "The lease is shorter than --ttl"
 	case s.Kind == verdict.RanTwice:
 		return cause + " makes a finished job run again"
-	case takesOverEarly(r, s):
-		return "A standby takes over before the lease has ended"
+	case s.Kind == verdict.EarlyTakeover, takesOverEarly(r, s):
+		return verdict.EarlyTakeover.Describe().Title
 	case s.Kind == verdict.Overwrite:
 		return cause + " overwrites a valid lease"
 	case p.Fault.Effect == fault.KillMain && (s.Kind != verdict.Stuck || !p.Profile.Permanent):

@@ -562,15 +562,27 @@ func noOverwrite(p *timeline.Pass) {
 			continue
 		}
 		p.Tally.Count(index.NotExempt)
-		if held.Client != e.Client && left > limits.WorkSlack {
-			s := verdict.Symptom{
-				Kind: verdict.Overwrite, Note: "overwrites a valid lease",
-				Client: e.Client, At: e.Time(), Timing: true,
-			}
-			p.Report(s, []int{p.LastEvent(held.Client, held.Time(), history.OpClaim), i},
-				"overwrote the lease of c%d, which had %s left", held.Client, workTime(left))
+		if held.Client == e.Client || left <= limits.WorkSlack {
+			continue
 		}
+		s := verdict.Symptom{Kind: verdict.Overwrite, Note: "overwrites a valid lease", Client: e.Client, At: e.Time(), Timing: true}
+		format := "overwrote the lease of c%d, which had %s left"
+		if e.TTL > 0 && hasStopped(p, held, e.Time()) {
+			s.Kind, s.Grade, s.Note = verdict.EarlyTakeover, verdict.GradeWarning, "takes over early"
+			format = "took over from c%d, which had stopped working, but whose lease had %s left"
+		}
+		p.Report(s, []int{p.LastEvent(held.Client, held.Time(), history.OpClaim), i}, format, held.Client, workTime(left))
 	}
+}
+
+// hasStopped reports whether the replica that took the given lease had no more use for it at the given time.
+// That is so if it had exited or was hit by a fault, and did not work in the rest of the lease. A replica
+// that merely has nothing to do still relies on its lease.
+func hasStopped(p *timeline.Pass, lease history.Event, at time.Duration) bool {
+	exited := p.LastEvent(lease.Client, at, history.OpExit) > p.LastEvent(lease.Client, lease.Time(), history.OpStart)
+	hit := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.Hits(lease.Client) && f.Overlaps(lease.Time(), at) })
+	work := p.LastEvent(lease.Client, lease.Time()+lease.TTL, history.OpWork)
+	return (exited || hit) && (work < 0 || p.Index.Events[work].Time() < at)
 }
 
 // hasDeadline reports whether the leases of a client are known to have a deadline.

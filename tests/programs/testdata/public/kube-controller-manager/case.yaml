@@ -10,5 +10,5 @@ judged:
     Too harsh, because client-go says that it does not fence. After a pause it tries to renew for a whole RenewDeadline,
     although it has read that another replica leads.
   lock/any/overwrite: >-
-    True, but no work overlapped. LeaseLock.Get keeps the time of a renewal in whole seconds, so with a retry period
-    under a second, a standby takes over early.
+    True. LeaseLock.Get keeps the time of a renewal in whole seconds, so with a retry period under a second, a standby
+    takes over early. That is only a warning if the leader has stopped working.
