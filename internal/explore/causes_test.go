@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/tasks"
@@ -30,7 +31,7 @@ func applicationEngine(kind history.Kind) (*engine, *viewer) {
 		probes = tasks.Probes(history.Params{TTL: time.Second, Profile: &e.Profile})
 	}
 	for _, p := range append(replica.CalmProbes(), probes...) {
-		e.add(p).optional = true
+		e.insert(kind, p, workload.MainLane).optional = true
 	}
 	return e, v
 }
@@ -39,18 +40,21 @@ func applicationEngine(kind history.Kind) (*engine, *viewer) {
 type outcome struct {
 	kinds []verdict.SymptomKind
 	after []fault.Effect
+	task  string // the task that the symptoms name, if any
 }
 
 func symptoms(kinds ...verdict.SymptomKind) outcome { return outcome{kinds: kinds} }
 
-func (s outcome) following(effects ...fault.Effect) outcome { return outcome{s.kinds, effects} }
+func (s outcome) following(effects ...fault.Effect) outcome { return outcome{s.kinds, effects, s.task} }
+
+func (s outcome) ofTask() outcome { return outcome{s.kinds, s.after, "1"} }
 
 // runOf returns a run of the planned probe x.
 func (e *engine) runOf(x *entry, s outcome) *executor.Result {
 	var all []verdict.Symptom
 	for _, kind := range s.kinds {
 		property := map[verdict.SymptomKind]string{verdict.Stuck: verdict.Termination}[kind]
-		all = append(all, verdict.Symptom{Kind: kind, Property: property, At: 2})
+		all = append(all, verdict.Symptom{Kind: kind, Property: property, At: 2, Task: s.task})
 	}
 	r := e.resultOf(x.probe, all...)
 	r.Params.Kind, r.Params.Profile = e.scenario.Kind, &e.Profile
@@ -171,6 +175,9 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		"and a lost reply strands a task": {history.KindTasks, map[string]outcome{
 			"work/0/partition": symptoms(verdict.TakesNoTasks, verdict.TaskLost), "claim/1/reset-reply": lost,
 		}, []string{"takes-no-tasks in work/0/partition", "task-lost in claim/1/reset-reply"}},
+		"an outage is not blamed for a lost reply": {history.KindTasks, map[string]outcome{
+			"server/0/store-down": lost.ofTask(), "claim/2/reset-reply": lost.ofTask(),
+		}, []string{"task-lost in claim/2/reset-reply"}},
 		"a partition does not join two bugs": {history.KindTasks, map[string]outcome{
 			"work/0/partition": stops, "ack/1/reset-request": stops, "claim/1/reset-reply": stops,
 		}, []string{"takes-no-tasks in ack/1/reset-request", "takes-no-tasks in claim/1/reset-reply"}},

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
@@ -68,12 +69,16 @@ next:
 //
 // The first failure of a bug names it. That is one without a fault if there is any, however rare. Else it is
 // one that needs all of its faults, can be reproduced, and leaves the least doubt about the request. A
-// fault that hits many requests thus never joins two bugs into one.
+// fault that hits many requests thus never joins two bugs into one. A fault of the server comes last among
+// equals, because its title would send the reader to the server.
 func (e *engine) merge(groups []*group) []*group {
 	place := map[*group][]int{}
 	for _, g := range groups {
 		reducible := slices.ContainsFunc(e.partsOf(g.failure), func(x *entry) bool { return x.shows(g.symptom) })
-		place[g] = []int{rank(g.fluke()), rank(g.blamed.HasFault()), rank(reducible), rank(g.rare()), len(g.origin.Requests)}
+		place[g] = []int{
+			rank(g.fluke()), rank(g.blamed.HasFault()), rank(reducible), rank(g.rare()),
+			len(g.origin.Requests), rank(g.blamed.Fault.Target == fault.Store),
+		}
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(place[a], place[b]) })
 	return shrink(groups, (*failure).showsInPart, (*failure).showsWithoutFault, (*failure).sharesRequest, (*failure).followsFrom)
