@@ -182,6 +182,22 @@ func TestJobThatRunsTwiceAtFirstIsStillDoneOnce(t *testing.T) {
 	}
 }
 
+// The first two processes fail at the end of their work, as those of a job do that free each other's lock.
+func TestJobThatFailsAtFirstIsNoService(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const job = "flock {shared}/lock sh -c 'cd {shared}; test -e done && exit; " +
+		"for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; mkdir 1 || mkdir 2 && exit 1; touch done'"
+	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "in-turn")
+	if err != nil {
+		t.Fatal(err)
+	}
+	apptest.SkipIfStalled(t, s)
+	if w := s.Profile.Work; !w.Job || w.Once == 0 {
+		t.Errorf("measured %+v", w)
+	}
+}
+
 // No fault of the network reaches a job that has its lock from elsewhere, and connects only after its work.
 func TestJobThatConnectsLastIsRefused(t *testing.T) {
 	t.Parallel()

@@ -78,7 +78,12 @@ func (g *group) firstRun() {
 		// current process may have asked while the lock was still held, and may exit for that
 		// reason. Only the process that is started after that exit is sure to ask after the victim
 		// has gone.
+		failed := victim.Status().Failures > 0
 		g.Kill(victim)
+		if failed {
+			// A bug may make replicas fail beside each other. Let the contender finish, now that it is alone.
+			g.Until(longestWatch, func() bool { s := contender.Status(); return s.Exits > s.Failures })
+		}
 		gone, before := g.Now(), contender.Status().Exits
 		exitedTwice := func() bool { return contender.Status().Exits > before+1 }
 		g.Until(replica.FirstStartLimit, func() bool { return contender.Status().Units > 0 || exitedTwice() })
