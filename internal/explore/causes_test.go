@@ -178,6 +178,9 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		"an outage is not blamed for a lost reply": {history.KindTasks, map[string]outcome{
 			"server/0/store-down": lost.ofTask(), "claim/2/reset-reply": lost.ofTask(),
 		}, []string{"task-lost in claim/2/reset-reply"}},
+		"nor is a crash that followed other faults": {history.KindTasks, map[string]outcome{
+			"work/0/crash": lost.ofTask().following(fault.Disconnect), "claim/1/reset-reply": lost.ofTask(),
+		}, []string{"task-lost in claim/1/reset-reply"}},
 		"a partition does not join two bugs": {history.KindTasks, map[string]outcome{
 			"work/0/partition": stops, "ack/1/reset-request": stops, "claim/1/reset-reply": stops,
 		}, []string{"takes-no-tasks in ack/1/reset-request", "takes-no-tasks in claim/1/reset-reply"}},

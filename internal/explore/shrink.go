@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
@@ -69,15 +68,14 @@ next:
 //
 // The first failure of a bug names it. That is one without a fault if there is any, however rare. Else it is
 // one that needs all of its faults, can be reproduced, and leaves the least doubt about the request. A
-// fault that hits many requests thus never joins two bugs into one. A fault of the server comes last among
-// equals, because its title would send the reader to the server.
+// fault that hits many requests thus never joins two bugs into one. Among equals, one fault is better than several.
 func (e *engine) merge(groups []*group) []*group {
 	place := map[*group][]int{}
 	for _, g := range groups {
 		reducible := slices.ContainsFunc(e.partsOf(g.failure), func(x *entry) bool { return x.shows(g.symptom) })
 		place[g] = []int{
 			rank(g.fluke()), rank(g.blamed.HasFault()), rank(reducible), rank(g.rare()),
-			len(g.origin.Requests), rank(g.blamed.Fault.Target == fault.Store),
+			len(g.origin.Requests), rank(g.severalFaults),
 		}
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(place[a], place[b]) })

@@ -98,6 +98,7 @@ func (Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 func requestsOf(r *executor.Result, s verdict.Symptom) []string {
 	f := taskFault(r.Scenario.Probe)
 	step := r.Scenario.Probe.Point.Step
+	unbegun := s.Task != "" && !begunBeforeFault(r.History, s.Task) // so nobody has acknowledged it
 	switch {
 	case f.Effect == "":
 		return []string{Claim}
@@ -107,7 +108,7 @@ func requestsOf(r *executor.Result, s verdict.Symptom) []string {
 		return []string{atShutdown}
 	case f.Effect == fault.Crash && s.Kind != verdict.TaskLost:
 		return []string{Requeue} // the dead replica does nothing, so the harm comes from the recovery
-	case step == Claim && claimMayBeAck(r.Scenario.Probe):
+	case step == Claim && claimMayBeAck(r.Scenario.Probe) && !unbegun:
 		return []string{Claim, Ack}
 	case step == Claim, step == Ack, step == Requeue:
 		return []string{step}
@@ -118,9 +119,9 @@ func requestsOf(r *executor.Result, s verdict.Symptom) []string {
 	// acknowledgment from then on. A replica that is out of reach may also pass for dead, and its task be requeued.
 	requests := []string{Ack, Claim, atUpkeep}
 	switch {
-	case s.Task != "" && begunBeforeFault(r.History, s.Task):
+	case s.Task != "" && !unbegun:
 		requests = []string{Ack, atUpkeep}
-	case s.Task != "" || step == Idle:
+	case unbegun || step == Idle:
 		requests = []string{Claim, atUpkeep}
 	}
 	if s.Kind == verdict.RanTwice {
