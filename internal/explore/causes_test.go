@@ -217,6 +217,26 @@ func TestRareRaceIsNotFiledUnderAFault(t *testing.T) {
 	}
 }
 
+// A lease that is counted from the reply ends a little early without a fault, and earlier after a delay.
+// Neither explains that a fast clock takes a lease which has only just begun.
+func TestDelayDoesNotJoinAWrongClockToAFaultlessBug(t *testing.T) {
+	e := testEngine()
+	at := script.Point{Step: script.StepAcquire, Index: 1}
+	for after, p := range map[time.Duration]script.Probe{
+		1000 * time.Millisecond: {Script: script.Once},
+		700 * time.Millisecond:  {Script: script.Once, Point: at, Fault: fault.Fault{Effect: fault.DelayReply}},
+		300 * time.Millisecond:  {Script: script.Once, Point: at, Fault: fault.Fault{Effect: fault.ClockOffset}, Reaction: script.Leaves},
+	} {
+		r := e.resultOf(p, verdict.Symptom{Kind: verdict.TwoHolders, At: after})
+		r.Params.TTL = time.Second
+		r.History = append(r.History, history.Event{Op: history.OpAcquire, Phase: history.OK})
+		e.Adopt(r)
+	}
+	if got := stories(e.summarize()); len(got) != 2 || !strings.Contains(got[0], "clock") {
+		t.Errorf("found %q", got)
+	}
+}
+
 func TestInterruptWithdrawsNothing(t *testing.T) {
 	e, v := applicationEngine(history.KindLeader)
 	r := e.runOf(e.named["leader/0/crash"], symptoms(verdict.Stuck))

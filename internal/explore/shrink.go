@@ -222,10 +222,11 @@ func (f *failure) followsFrom(to *group) bool {
 // c0 has held it for a ttl. That cannot explain a probe in which c1 is granted the lock right after
 // c0.
 //
-// f counts as too early only if it came much earlier after its grant than all members of "to" did.
+// f counts as too early only if it came much earlier after its grant than all members of "to" that
+// have no fault. The others would stretch the group, one after the other.
 func (f *failure) tooEarlyFor(to *group) bool {
 	reach := f.sinceGrant() + timing.MuchEarlier(f.run().Params.TTL)
-	asEarly := func(m *failure) bool { return m.sinceGrant() <= reach }
+	asEarly := func(m *failure) bool { return !m.blamed.HasFault() && m.sinceGrant() <= reach }
 	return f.symptom.Kind == verdict.TwoHolders && !slices.ContainsFunc(to.members, asEarly)
 }
 
