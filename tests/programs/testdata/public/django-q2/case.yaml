@@ -4,3 +4,7 @@ probe: >-
   --backend postgres --ttl 4s --task '^begin (\S+)' --done '^end (\S+)'
   --env DJANGO_SETTINGS_MODULE=settings --setup 'venv/bin/python -m django migrate'
   --load 'venv/bin/python load.py' -- venv/bin/python -m django qcluster
+judged:
+  task/clock/ran-twice: >-
+    True. ORM.dequeue takes every task whose lock is earlier than the worker's own wall clock, so a fast clock
+    takes a task that is being run.

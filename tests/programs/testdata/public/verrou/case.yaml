@@ -8,3 +8,5 @@ judged:
     getRemainingTime overstates it.
   lock/clock/two-holders: >-
     True. DynamoDBStore.save tests the expiry against the caller's wall clock, so a fast clock takes a valid lock.
+  A.acquire+B.wait+pass/no-fault/two-holders: >-
+    True. This is the bug of acquire/late/two-holders. An ordinary round trip is enough, if a waiter asks just then.
