@@ -10,3 +10,8 @@ judged:
   lock/any/stuck: >-
     Too harsh, because unlocking by hand is documented. The lock is a flag that never expires, and MariaDB commits it at
     the first change of the schema.
+  leader/interrupted/stuck: Too harsh. This is lock/any/stuck, in a run whose first crash came before the flag was committed.
+  leader/canceled/stuck: Too harsh, likewise. The command does not handle SIGTERM.
+  starting/late/stuck: >-
+    True. The two rows of starting/late/late-work stay. _lockMigrations then updates both, and takes any count but 1
+    for a held lock.
