@@ -6,4 +6,4 @@ bug:
   file: leader.py
   replace: "sent + WORK_SECONDS"
   with: "time.monotonic() + WORK_SECONDS"
-  title: '^A late reply .* lets a replica work without the lock'
+  title: '^A (late reply .*|slow network) lets a replica work without the lock'
