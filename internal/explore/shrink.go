@@ -223,7 +223,7 @@ func (f *failure) followsFrom(to *group) bool {
 // c0.
 //
 // f counts as too early only if it came much earlier after its grant than all members of "to" that
-// have no fault. The others would stretch the group, one after the other.
+// have no fault. Members with a fault do not count, because a delay can make the same bug show at any time.
 func (f *failure) tooEarlyFor(to *group) bool {
 	reach := f.sinceGrant() + timing.MuchEarlier(f.run().Params.TTL)
 	asEarly := func(m *failure) bool { return !m.blamed.HasFault() && m.sinceGrant() <= reach }

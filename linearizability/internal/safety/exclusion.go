@@ -568,7 +568,9 @@ func noOverwrite(p *timeline.Pass) {
 		s := verdict.Symptom{Kind: verdict.Overwrite, Note: "overwrites a valid lease", Client: e.Client, At: e.Time(), Timing: true}
 		format := "overwrote the lease of c%d, which had %s left"
 		if e.TTL > 0 && hasStopped(p, held, e.Time()) {
-			s.Kind, s.Grade, s.Note = verdict.EarlyTakeover, verdict.GradeWarning, "takes over early"
+			s.Kind = verdict.EarlyTakeover
+			s.Grade = verdict.GradeWarning
+			s.Note = "takes over early"
 			format = "took over from c%d, which had stopped working, but whose lease had %s left"
 		}
 		p.Report(s, []int{p.LastEvent(held.Client, held.Time(), history.OpClaim), i}, format, held.Client, workTime(left))

@@ -6,4 +6,4 @@ bug:
   file: reindex.py
   replace: 'delete_one({"owner": ME, "_id": JOB})'
   with: 'delete_one({"_id": JOB})'
-  title: '^A replica fails without any fault'
+  title: 'works without the lock, with no fault|overwrites a valid lease'
