@@ -38,7 +38,13 @@ func TestWeakerPromisesAddNoViolations(t *testing.T) {
 			}
 			broken[property.Name]++
 			requireCounterexample(t, property, h)
-			if before := strong.Properties[i]; before.Verdict != verdict.Violation && before.Verdict != verdict.Unknown {
+			before := strong.Properties[i]
+			// A token that seems out of order may be due to an early takeover. If the lock promises
+			// that there is none, the violation is reported as a breach of that promise.
+			if property.Name == verdict.TokenOrder && before.Verdict == verdict.OK && p.Promises.ShortestLease > 0 {
+				before, _ = strong.Property(verdict.LockLinearizability)
+			}
+			if before.Verdict != verdict.Violation && before.Verdict != verdict.Unknown {
 				t.Fatalf("%s: %v, but with weaker promises %s\n%s%s", property.Name, before, property.Detail, historytest.Encode(p, h), historytest.Encode(q, h))
 			}
 		}

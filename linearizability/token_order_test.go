@@ -38,7 +38,8 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 				// The lease of b may have been taken over before its reply arrived. lock-linearizability reports that.
 				uses := b.CallsOf(history.OpRenew, history.OpExtend, history.OpRelease)
 				unconfirmed := len(uses) == 0 || !uses[0].Succeeded() || b.Mode == history.Shared && uses[0].Op == history.OpRelease
-				taken := p.Promises.ShortestLease > 0 && b.Acquire.From <= a.Acquire.To && unconfirmed
+				after := a.Acquire.To - b.Acquire.From
+				taken := 0 <= after && after < p.Promises.ShortestLease && unconfirmed
 				bad = bad || repeated || falls || heldBefore && !taken && b.Token < a.Token
 			}
 		}
@@ -88,6 +89,17 @@ func TestLateReplyWithLowerToken(t *testing.T) {
 			if got := checked(t, verdict.LockLinearizability, p, h); got.Verdict != verdict.Violation {
 				t.Errorf("%s\n%s run: lock-linearizability is %s: %s", text, p.Kind, got.Verdict, got.Detail)
 			}
+		}
+	}
+}
+
+// The token is excused only if lock-linearizability reports the takeover. Otherwise a lock that promises a very
+// short lease would pass a history that fails without that promise.
+func TestLateReplyFailsWhateverIsPromised(t *testing.T) {
+	for _, promises := range []string{"", "Tokens; ", "Tokens ShortestLease=1; ", "Tokens ShortestLease=900000000; "} {
+		p, h := probeHistory("renewed deadline; " + promises + "acquire c0 0-9 Token=1; acquire c1 2-3 Token=2; release c1 4-5")
+		if v := Check(t.Context(), p, h); v.Verdict != verdict.Violation {
+			t.Errorf("with the promises %q, the verdict is %s", promises, v.Verdict)
 		}
 	}
 }

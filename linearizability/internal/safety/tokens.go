@@ -228,10 +228,11 @@ func contradicts(p *timeline.Pass, lower, higher fencedHold) bool {
 // The release of a reader may succeed either way, because a reader may have a record of its own, which
 // a takeover need not change.
 //
-// The lock must also promise Tokens and ShortestLease, because only then does lock-linearizability
-// report the early takeover instead.
+// The lock must also promise Tokens, and a ShortestLease that the takeover cut short, because only
+// then does lock-linearizability report the takeover instead.
 func takenBeforeReply(p *timeline.Pass, g, next *index.Grant) bool {
-	if !p.Promises.Tokens || p.Promises.ShortestLease == 0 || next.Acquire.To < g.Acquire.From {
+	lasted := next.Acquire.To - g.Acquire.From // the lease of g lasted at most this long
+	if !p.Promises.Tokens || lasted < 0 || lasted >= p.Promises.ShortestLease {
 		return false
 	}
 	calls := g.CallsOf(history.OpRenew, history.OpExtend, history.OpRelease)
