@@ -22,7 +22,6 @@ import (
 	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects/program"
-	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -205,12 +204,8 @@ func (r report) encode() (_ []byte, err error) {
 		result.Outcome = &outcome
 		result.Requests = slices.Clone(result.Requests)
 		for i := range result.Requests {
-			q := &result.Requests[i]
-			q.Redact(secrets.String)
-			// These fields quote the request without masking, and the receiver does not need them.
-			q.Takes = wire.Hold{}
-			q.Releases = wire.Hold{}
-			q.Deletes = nil
+			result.Requests[i].Settle()
+			result.Requests[i].Redact(secrets.String)
 		}
 		sent.Result = &result
 	}

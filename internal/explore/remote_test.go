@@ -25,6 +25,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/wire/wiretest"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
@@ -177,7 +178,7 @@ func TestReportKeepsErrorsAndDropsSecrets(t *testing.T) {
 	sent := report{overloaded: true, err: errors.Join(executor.ErrSetup, &program.Error{Reason: errors.New(secret)})}
 	sent.result = &executor.Result{
 		Params: history.Params{Profile: new(history.Profile)}, Outcome: &executor.Outcome{Stray: secret, Situation: new(script.Situation)},
-		Requests: []wire.Request{{Text: secret, Reply: secret, Takes: wire.Hold{Name: secret}}},
+		Requests: []wire.Request{{Text: secret, Reply: secret, Takes: wire.Hold{Name: secret}, Deletes: &wire.Deletion{From: secret, Keys: []string{secret}}}},
 		History:  history.Events{{Op: history.OpAcquire, Phase: history.Fail, Holder: new(0)}},
 	}
 	data, err := sent.encode()
@@ -193,6 +194,31 @@ func TestReportKeepsErrorsAndDropsSecrets(t *testing.T) {
 	}
 	if !got.overloaded || got.result.Outcome.Situation == nil || got.result.History[0].Holder == nil {
 		t.Errorf("something was lost: %+v", got)
+	}
+}
+
+// Titles, advice and stories are made by the receiver, and depend on what the server did with each request.
+func TestReportKeepsTheEffectsOfRequests(t *testing.T) {
+	requests := wiretest.Converse(
+		"0 set job a nx -> +OK", "1 set job b nx -> $-1", "1 del job -> :1",
+		"2 BEGIN -> BEGIN", "2 DELETE FROM locks WHERE name = 'job' -> DELETE 1", "2 COMMIT -> COMMIT",
+		"2 BEGIN -> BEGIN", "2 UPDATE locks SET owner = 'c' -> UPDATE 1", "2 ROLLBACK -> ROLLBACK",
+		"2 SELECT pg_advisory_unlock(1) -> t",
+	).Since(0)
+	sent := report{result: &executor.Result{Params: history.Params{Profile: new(history.Profile)}, Outcome: new(executor.Outcome), Requests: requests}}
+	data, err := sent.encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := decodeReport(data, workload.Assignment{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	effect := func(q wire.Request) string { return fmt.Sprint(q.Outcome(), q.TookEffect(), q.Deletes, q.Releases) }
+	for i, q := range requests {
+		if got, want := effect(got.result.Requests[i]), effect(q); got != want {
+			t.Errorf("%s: got %s, want %s", q.Text, got, want)
+		}
 	}
 }
 

@@ -22,8 +22,14 @@ func (r Request) Glossed() Request {
 
 // Redact passes each text of r that may have a secret through mask.
 func (r *Request) Redact(mask func(string) string) {
-	for _, text := range []*string{&r.Text, &r.Reply, &r.Gloss, &r.ReplyGloss} {
+	for _, text := range []*string{&r.Text, &r.Reply, &r.Gloss, &r.ReplyGloss, &r.Takes.Name, &r.Takes.Owner, &r.Releases.Name, &r.Releases.Owner} {
 		*text = mask(*text)
+	}
+	if d := r.Deletes; d != nil { // copies of r share it, so it is replaced
+		r.Deletes = &Deletion{From: mask(d.From)}
+		for _, key := range d.Keys {
+			r.Deletes.Keys = append(r.Deletes.Keys, mask(key))
+		}
 	}
 }
 

@@ -67,6 +67,8 @@ type Request struct {
 	Fault fault.Effect `json:"fault,omitempty"`
 	// Declined is a fault that was aimed at this request, but that the protocol does not allow there.
 	Declined fault.Effect `json:"-"`
+	// Settled is set by [Request.Settle].
+	Settled *Settlement `json:"-"`
 
 	// refusal, if set, matches the replies other than errors by which the server turns the request down. If ambiguous
 	// is set, a request that was applied can get them too.

@@ -28,6 +28,8 @@ var errorReply = regexp.MustCompile(`^(error\b|[45]\d\d [A-Z]|status [45]\d\d)`)
 // Outcome returns what the server did with r. A write in an open SQL transaction is Applied until that is rolled back.
 func (r Request) Outcome() Outcome {
 	switch reply := cmp.Or(r.result, r.Reply); {
+	case r.Settled != nil:
+		return r.Settled.Outcome
 	case r.rolledBack || errorReply.MatchString(reply):
 		return Refused
 	case reply == "" || r.uncommitted && reply == queued:
@@ -49,11 +51,24 @@ func (r Request) Conditional() bool {
 
 // TookEffect returns when r took effect, which in a transaction is at its commit. It returns 0 unless r is known to have.
 func (r Request) TookEffect() time.Duration {
+	if r.Settled != nil {
+		return r.Settled.TookEffect
+	}
 	if r.uncommitted || r.Outcome() != Applied {
 		return 0
 	}
 	return max(r.Delivered, r.committed)
 }
+
+// A Settlement holds the results of a request's methods Outcome and TookEffect.
+type Settlement struct {
+	Outcome    Outcome
+	TookEffect time.Duration
+}
+
+// Settle fixes the results of r.Outcome and r.TookEffect. Call it before r is encoded for another process, because
+// those results depend on unexported fields, which are not encoded.
+func (r *Request) Settle() { r.Settled = &Settlement{r.Outcome(), r.TookEffect()} }
 
 // NewErrors returns a function that reports whether a request has got an error that none had got before a time, such as
 // that of a fault. Other errors are routine: many clients expect one for a key that is missing, or a command that is too new.
