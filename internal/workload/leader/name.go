@@ -151,6 +151,8 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	cause := causeOf(p, r.Params.Contract)
 	unlocked := cause + " lets a replica work without the lock"
 	switch {
+	case s.Kind == verdict.ReplicaFails && failsAfterDeletion(r, s):
+		return "A replica deletes the record of another, which then fails"
 	case s.Kind == verdict.ReplicaFails:
 		return "A replica fails without any fault"
 	case s.Kind == verdict.ShortLease:
@@ -193,6 +195,30 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return cause + " lets two replicas work"
 	}
 	return unlocked
+}
+
+// failsAfterDeletion reports whether the replica that fails in s had just found that another had deleted its
+// record. That is so if its last request was turned down, although the same request had succeeded the time before,
+// and another replica deleted the record in between. A replica that fails may still try to release its lock, so
+// its own deletions do not count as its last request.
+func failsAfterDeletion(r *executor.Result, s verdict.Symptom) bool {
+	started := time.Duration(processAt(r.History, s.Client, int64(s.At)).started)
+	own := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool {
+		return q.Client != s.Client || q.Sent < started || q.Sent > s.At || q.Background || q.Deletes != nil
+	})
+	if len(own) == 0 || !isDeclined(own[len(own)-1]) {
+		return false
+	}
+	last := own[len(own)-1]
+	for _, before := range slices.Backward(own[:len(own)-1]) {
+		if before.Text == last.Text {
+			return before.TookEffect() > 0 && slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
+				between := before.TookEffect() < q.TookEffect() && q.TookEffect() < last.Delivered
+				return between && q.Client != s.Client && q.Deletes != nil && namesDeleted(last.Text, q.Deletes)
+			})
+		}
+	}
+	return false
 }
 
 // hitByOwnDelay reports whether the overlap s began only after the delayed requests of the replica that shows it had

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/wire/wiretest"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -179,6 +180,38 @@ func TestTitleBlamesNoFaultOfAnotherReplica(t *testing.T) {
 	r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: fault.Crash}}
 	if got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.StaleHolder, Client: 1}); strings.Contains(got, "crash") {
 		t.Errorf("got %q", got)
+	}
+}
+
+// c0 fails after the last of the requests.
+func TestTitleOfAFailureNamesADeletion(t *testing.T) {
+	const (
+		renews   = "0 UPDATE locks SET until = now() WHERE name = 'job' -> UPDATE 1"
+		refused  = "0 UPDATE locks SET until = now() WHERE name = 'job' -> UPDATE 0"
+		deletes  = "1 DELETE FROM locks WHERE name = 'job' -> DELETE 1"
+		releases = "0 DELETE FROM locks WHERE name = 'job' -> DELETE 0"
+	)
+	for name, c := range map[string]struct {
+		lines []string
+		want  bool
+	}{
+		"the record is deleted":      {[]string{renews, deletes, refused}, true},
+		"it releases before it ends": {[]string{renews, deletes, refused, releases}, true},
+		"on Redis":                   {[]string{"0 set job a xx px 9 -> +OK", "1 del job -> :1", "0 set job a xx px 9 -> $-1"}, true},
+		"it never had the record":    {[]string{refused, deletes, refused}, false},
+		"it wrote after that":        {[]string{renews, deletes, renews, refused}, false},
+		"it was refused before":      {[]string{renews, refused, deletes, refused}, false},
+		"it went on":                 {[]string{renews, deletes, refused, "0 SELECT 1 FROM x -> error 42P01"}, false},
+		"nothing is deleted":         {[]string{renews, "1" + releases[1:], refused}, false},
+		"it deletes its own record":  {[]string{renews, "0" + deletes[1:], refused}, false},
+		"another record is deleted":  {[]string{renews, strings.Replace(deletes, "job", "other", 1), refused}, false},
+	} {
+		r := guessedRun()
+		r.Requests = wiretest.Converse(c.lines...).Since(0)
+		got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.ReplicaFails, At: ms})
+		if strings.Contains(got, "delete") != c.want {
+			t.Errorf("%s: got %q", name, got)
+		}
 	}
 }
 

@@ -6,4 +6,4 @@ bug:
   file: reindex.py
   replace: 'delete_one({"owner": ME, "_id": JOB})'
   with: 'delete_one({"_id": JOB})'
-  title: 'works without the lock, with no fault|overwrites a valid lease'
+  title: 'deletes the record of another|works without the lock, with no fault|overwrites a valid lease'
