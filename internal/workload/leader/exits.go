@@ -191,8 +191,9 @@ func (c *classifier) markExits(h history.Events, requests []wire.Request) {
 
 // failsIfHeld reports whether the application exits with an error when another replica holds the
 // lock. It judges by the first run, which measures the application. A held lock must be able to
-// explain every failure before work in that run; the checker blames a failure at work in any case. The
-// argument job says whether a replica exits when it has done its work.
+// explain every failure before work in that run; the checker blames a failure at work in any case. A
+// timeout that no held lock explains is ignored, because a slow host can cause it in any application.
+// The argument job says whether a replica exits when it has done its work.
 func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job bool) bool {
 	all := lifetimes(h)
 	var failed bool    // a process has failed while the lock was held
@@ -210,7 +211,7 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 			// still at work. Otherwise l may have waited until the lock was free, got it, and then
 			// failed for another reason.
 			failed = failed || l.gaveUpDuringWork(all, requests)
-		default:
+		case !l.exit.TimedOut:
 			return false
 		}
 	}
@@ -239,7 +240,7 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 			shown = true
 		case c.heldOut(l, all, requests):
 			shown = shown || l.lostNoRace(all, requests, startup)
-		default:
+		case !l.exit.TimedOut:
 			return false
 		}
 	}

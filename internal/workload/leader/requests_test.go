@@ -389,6 +389,24 @@ func TestFailsIfHeldInLaterRun(t *testing.T) {
 	}
 }
 
+// The first process fails alone, as one does that finds the server slow. Later, c1 fails while c0 works.
+func TestTimeoutDoesNotHideThatJobFailsIfHeld(t *testing.T) {
+	for _, timedOut := range []bool{true, false} {
+		h := history.Events{
+			{Op: history.OpStart}, {At: 1, Op: history.OpExit, Phase: history.Fail},
+			{At: 2, Op: history.OpStart}, {At: 3, Op: history.OpWork},
+			{At: 4, Client: 1, Op: history.OpStart}, {At: 5, Client: 1, Op: history.OpExit, Phase: history.Fail},
+			{At: 6, Op: history.OpExit, Phase: history.OK},
+			{At: 7, Client: 1, Op: history.OpStart}, {At: 8, Client: 1, Op: history.OpExit, Phase: history.OK},
+		}
+		h[1].TimedOut = timedOut
+		w := converse("orders")
+		if first, later := w.failsIfHeld(h, true), w.failsIfHeldLater(h, nil, 0); first != timedOut || later != timedOut {
+			t.Errorf("timed out: %t; got %t and %t", timedOut, first, later)
+		}
+	}
+}
+
 // c1 fails while c0 migrates. Later it fails again, while a process that finds nothing to do has the lock.
 func TestIdleHolderKeepsJobOut(t *testing.T) {
 	h := history.Events{

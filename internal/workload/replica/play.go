@@ -208,12 +208,12 @@ func (g *Group) record() (*executor.Result, error) {
 	}
 	g.scan()
 	r := g.d.Record(0, nil, false)
+	markTimeouts(r.History, r.Requests, g.lease)
 	if g.hooks.Complete != nil {
 		if err := g.hooks.Complete(r); err != nil {
 			return nil, err
 		}
 	}
-	markTimeouts(r.History, r.Requests, g.lease)
 	c := g.hooks.Classifier
 	// A story needs the reply by which a replica that connects again learns that its session has expired.
 	failsAnew := wire.NewErrors(r.Requests, r.FirstFault())
