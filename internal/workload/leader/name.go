@@ -128,6 +128,8 @@ func requestsOf(p script.Probe, m workload.Mechanism, client int) []string {
 		return []string{atRelease}
 	case p.Fault.Target == fault.Store:
 		return []string{atRenewal, atAttempt}
+	case p.Point.Step == Leader && p.Fault.Effect == fault.Latency && !stuck:
+		return []string{atRenewal, atLateGrant} // it delays both requests and replies
 	case p.Point.Step == Leader:
 		return []string{atRenewal}
 	}

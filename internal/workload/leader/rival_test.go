@@ -183,6 +183,16 @@ func TestTitleBlamesNoFaultOfAnotherReplica(t *testing.T) {
 	}
 }
 
+// A leader that counts its lease from a reply shows that one bug on a slow network too.
+func TestSlowNetworkMakesGrantsLate(t *testing.T) {
+	r := guessedRun(works(0, 1000*ms, 4000*ms))
+	r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: fault.Latency}}
+	got := (Workload{}).Trace(r, verdict.Symptom{Kind: verdict.LateWork, At: 4000 * ms}).Requests
+	if !slices.Contains(got, atRenewal) || !slices.Contains(got, atLateGrant) {
+		t.Errorf("got %q", got)
+	}
+}
+
 // c0 fails after the last of the requests.
 func TestTitleOfAFailureNamesADeletion(t *testing.T) {
 	const (
