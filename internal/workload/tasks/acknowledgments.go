@@ -18,6 +18,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/wire"
@@ -120,13 +121,29 @@ func (x *traffic) acknowledgedUnfinished(candidates []candidate, t *worklog.Task
 		for _, q := range c.requests {
 			// A request without an ID is likelier to belong to a task that the process has reported.
 			own := byID && x.mentions(q.arguments, t) || !byID && process.LastReport+limits.StepSlack < q.Sent
-			if own && q.process == process && took <= q.Sent {
+			if own && q.process == process && took <= q.Sent && !q.givesUp(took) {
 				last = q.Delivered
 			}
 		}
 		at = max(at, last)
 	}
 	return at
+}
+
+// givesUp reports whether q acknowledges a task that has failed, as a finally block does. It is meant for a
+// task that the process took at the given time, and whose end was never printed. The task has failed if a fault
+// made an earlier request fail, and the process went on printing after q had succeeded. If q itself is hit, a
+// process that prints after its acknowledgment never gets that far.
+func (q *request) givesUp(took time.Duration) bool {
+	if q.Fault != "" || q.Answered == 0 || q.process.LastReport < q.Answered {
+		return false
+	}
+	for o := q.previous; o != nil && o.Sent >= took; o = o.previous {
+		if o.Fault.Info().Impact == fault.Cuts {
+			return true
+		}
+	}
+	return false
 }
 
 // endedRuns returns the task runs that have ended, in the order of their ends.

@@ -285,6 +285,36 @@ func TestUnusualAcknowledgmentsAreRecorded(t *testing.T) {
 	}
 }
 
+// The task 7 has a request that a fault makes fail, and is then acknowledged without a line for its end.
+func TestAcknowledgmentAfterAFailureEndsNoTask(t *testing.T) {
+	for name, c := range map[string]struct {
+		failsAt        int // milliseconds into the task's second
+		ackFault       fault.Effect
+		printsOn, want bool
+	}{
+		"in a finally block":       {599, "", true, false},
+		"before the task's start":  {200, "", true, true},
+		"after the acknowledgment": {603, "", true, true},
+		"its reply is lost":        {599, fault.LoseReply, true, true},
+		"it prints no more":        {599, "", false, true},
+	} {
+		r := record(func(r *recording) { r.send(601, "ZREM leased ID -> 1") })
+		kinds := r.traffic().acknowledgingKinds()
+		r.task(310, history.Invoke)
+		r.send(c.failsAt, "GET template -> error ERR").Fault = fault.ErrorReply
+		r.send(601, "ZREM leased ID -> 1").Fault = c.ackFault
+		if r.id++; c.printsOn {
+			r.task(310, history.Invoke)
+		}
+		slices.SortStableFunc(r.requests, func(a, b wire.Request) int { return cmp.Compare(a.Sent, b.Sent) })
+		all := r.traffic().acknowledgments(kinds)
+		got := slices.ContainsFunc(all, func(e history.Event) bool { return e.Task == "7" })
+		if got != c.want {
+			t.Errorf("%s: acknowledged: %t", name, got)
+		}
+	}
+}
+
 func TestFailedAcknowledgmentIsRecorded(t *testing.T) {
 	for _, ack := range []string{"ZREM leased ID -> 1", "XACK jobs 10ID -> 1"} {
 		x := record(func(r *recording) {
