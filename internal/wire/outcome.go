@@ -42,6 +42,9 @@ func (r Request) Outcome() Outcome {
 	return Refused
 }
 
+// Failed reports whether r got an error, which a write whose condition is false need not get.
+func (r Request) Failed() bool { return errorReply.MatchString(r.Reply) }
+
 // Conditional reports whether the server may turn r down because of what it has stored, as it does a write
 // with an old fencing token or version.
 func (r Request) Conditional() bool {
@@ -75,12 +78,12 @@ func (r *Request) Settle() { r.Settled = &Settlement{r.Outcome(), r.TookEffect()
 func NewErrors(requests []Request, since time.Duration) func(*Request) bool {
 	routine := map[string]bool{}
 	for i := range requests {
-		if q := &requests[i]; max(q.Sent, q.Delivered) < since && errorReply.MatchString(q.Reply) {
+		if q := &requests[i]; max(q.Sent, q.Delivered) < since && q.Failed() {
 			routine[q.Reply] = true
 		}
 	}
 	return func(q *Request) bool {
-		return errorReply.MatchString(q.Reply) && !routine[q.Reply] && max(q.Sent, q.Delivered) >= since
+		return q.Failed() && !routine[q.Reply] && max(q.Sent, q.Delivered) >= since
 	}
 }
 

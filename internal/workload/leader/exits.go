@@ -66,6 +66,11 @@ func (l *lifetime) hasSent(q wire.Request) bool {
 	return q.Client == l.client && l.started <= int64(q.Sent) && int64(q.Sent) <= l.exit.At
 }
 
+// sentBeforeWork reports whether the process l has sent q, and has then begun to work.
+func (l *lifetime) sentBeforeWork(q wire.Request) bool {
+	return q.Client == l.client && l.started <= int64(q.Sent) && int64(q.Sent) < l.firstWork
+}
+
 // overlaps reports whether the processes l and o ran at the same time. l must have exited.
 func (l *lifetime) overlaps(o *lifetime) bool {
 	return o.started < l.exit.At && (o.exit.At == 0 || l.started < o.exit.At)
@@ -80,22 +85,23 @@ func workedAt(all []*lifetime, at int64) bool {
 	})
 }
 
-// lastRequest returns when the process l, which has exited, sent its last request, or 0 if it sent none.
-func (l *lifetime) lastRequest(requests []wire.Request) time.Duration {
+// lastRequest returns the last request of the process l, which has exited, or the zero Request if it sent none.
+func (l *lifetime) lastRequest(requests []wire.Request) wire.Request {
 	for _, q := range slices.Backward(requests) {
 		if l.hasSent(q) && !q.Background {
-			return q.Sent
+			return q
 		}
 	}
-	return 0
+	return wire.Request{}
 }
 
 // gaveUpDuringWork reports whether the failed process l gave up while another was at work. A process may
-// take long to exit, so it also counts if l had sent its last request before the other sent its last.
+// take long to exit, so it also counts if l had got its last reply before the other sent its last request.
 func (l *lifetime) gaveUpDuringWork(all []*lifetime, requests []wire.Request) bool {
-	asked := l.lastRequest(requests)
-	return workedAt(all, l.exit.At) || asked > 0 && slices.ContainsFunc(all, func(o *lifetime) bool {
-		return 0 < o.firstWork && o.firstWork < l.exit.At && asked < o.lastRequest(requests)
+	last := l.lastRequest(requests)
+	done := max(last.Sent, last.Answered)
+	return workedAt(all, l.exit.At) || done > 0 && slices.ContainsFunc(all, func(o *lifetime) bool {
+		return 0 < o.firstWork && o.firstWork < l.exit.At && done < o.lastRequest(requests).Sent
 	})
 }
 
@@ -151,13 +157,33 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 }
 
 // heldOut reports whether the process l may have failed because another process held the lock. That
-// is the case if l never worked, its requests show no other cause, and a possible holder ran at the
-// same time as l.
+// is the case if l never worked, its requests show no other cause and no grant of the lock, and a
+// possible holder ran at the same time as l.
 func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Request) bool {
 	// A possible holder ran at the same time as l, and has worked or has not failed. A migration takes
 	// its lock even to find that nothing is left to do.
 	holds := func(o *lifetime) bool { return (o.firstWork > 0 || !o.failed()) && l.overlaps(o) }
-	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !c.failedOtherwise(l, requests)
+	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !c.failedOtherwise(l, requests) && !l.gotLock(all, requests)
+}
+
+// gotLock reports whether the process l was granted an advisory lock with which another process began to
+// work. Other native locks prove nothing, because a client creates its node even while it is waiting.
+func (l *lifetime) gotLock(all []*lifetime, requests []wire.Request) bool {
+	return slices.ContainsFunc(requests, func(q wire.Request) bool {
+		guards := func(o *lifetime) bool { return o.worksWith(q.Takes.Name, requests) }
+		return l.hasSent(q) && q.Takes.Counted && q.Outcome() == wire.Applied && slices.ContainsFunc(all, guards)
+	})
+}
+
+// worksWith reports whether the process l had the native lock with the given name when it began to work.
+func (l *lifetime) worksWith(name string, requests []wire.Request) (has bool) {
+	for _, q := range requests {
+		if l.sentBeforeWork(q) && q.Outcome() == wire.Applied {
+			releases := q.Releases != wire.Hold{} && cmp.Or(q.Releases.Name, name) == name
+			has = has && !releases || q.Takes.Name == name
+		}
+	}
+	return has
 }
 
 // wasRefusedLock reports whether the process l failed because the store refused its last request
@@ -166,13 +192,37 @@ func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Reque
 //
 // Unlike heldOut, this method does not look for a holder that ran at the same time as l. The
 // refusal is evidence enough, and the holder may have exited earlier and left its lease behind.
-func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
+func (c *classifier) wasRefusedLock(l *lifetime, all []*lifetime, requests []wire.Request) bool {
+	if l.firstWork > 0 || c.failedOtherwise(l, requests) {
+		return false
+	}
 	for _, q := range slices.Backward(requests) {
 		if l.hasSent(q) && (q.Lease > 0 || q.Takes != wire.Hold{}) {
-			return l.firstWork == 0 && q.Outcome() == wire.Refused && !c.failedOtherwise(l, requests)
+			return q.Outcome() == wire.Refused
+		}
+	}
+	// A lease in a row is not recognized as one. But a write whose condition failed is likely to be
+	// the request for it, if nothing followed that write, and it has let another process begin to work.
+	for _, q := range slices.Backward(requests) {
+		tidiesUp := q.Deletes != nil || q.Op == "COMMIT" || q.Op == "ROLLBACK"
+		if l.hasSent(q) && !q.Background && !tidiesUp {
+			return q.Outcome() == wire.Refused && !q.Failed() && precededWork(q, all, requests)
 		}
 	}
 	return false
+}
+
+// precededWork reports whether a request like q succeeded for some process before that began to work.
+// Requests are alike if their first three words are, as in "UPDATE locks SET".
+func precededWork(q wire.Request, all []*lifetime, requests []wire.Request) bool {
+	head := func(q wire.Request) []string {
+		words := strings.Fields(q.Text)
+		return words[:min(3, len(words))]
+	}
+	return slices.ContainsFunc(requests, func(o wire.Request) bool {
+		prepares := func(l *lifetime) bool { return l.sentBeforeWork(o) }
+		return o.TookEffect() > 0 && slices.ContainsFunc(all, prepares) && slices.Equal(head(o), head(q))
+	})
 }
 
 // markExits records in h why each process failed, as far as the requests show it. It sets Refused
@@ -184,7 +234,7 @@ func (c *classifier) markExits(h history.Events, requests []wire.Request) {
 		if l.failed() {
 			exit := &h[slices.Index(h, l.exit)]
 			exit.Refused = c.failedOtherwise(l, requests)
-			exit.Held = c.wasRefusedLock(l, requests) || c.heldOut(l, all, requests)
+			exit.Held = c.wasRefusedLock(l, all, requests) || c.heldOut(l, all, requests)
 		}
 	}
 }
@@ -203,7 +253,7 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 		case !l.failed(), l.firstWork > 0:
 			succeeded := l.firstWork > 0 || l.exit.Phase == history.OK
 			confirmed = confirmed || failed && succeeded
-		case c.wasRefusedLock(l, requests):
+		case c.wasRefusedLock(l, all, requests):
 			failed = true
 			confirmed = true
 		case c.heldOut(l, all, requests):
@@ -236,7 +286,7 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 		case !l.failed():
 		case l.firstWork > 0, c.failedOtherwise(l, requests):
 			// The checker blames this failure in any case; see markExits.
-		case c.wasRefusedLock(l, requests):
+		case c.wasRefusedLock(l, all, requests):
 			shown = true
 		case c.heldOut(l, all, requests):
 			shown = shown || l.lostNoRace(all, requests, startup)

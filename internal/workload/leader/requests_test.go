@@ -219,10 +219,55 @@ func TestFailsIfHeldCountsFromTheLastRequest(t *testing.T) {
 	if first, later := check(5); first || later {
 		t.Errorf("a process that fails after the release is excused: %t, %t", first, later)
 	}
+	blocked := []wire.Request{{Client: 1, Sent: 2, Answered: 5}, {Sent: 4, Answered: 4}}
+	if c := converse("orders").classifier; c.failsIfHeld(h, blocked, true) || c.failsIfHeldLater(h, blocked, 0) {
+		t.Error("a process that waits in the server until the release, and then fails, is excused")
+	}
 	h[3].Phase = history.Fail
 	h = append(h[:6], history.Event{At: 9, Client: 1, Op: history.OpWork})
 	if first, _ := check(2); !first {
 		t.Error("a holder that fails at work gets the blame put on a process that was refused")
+	}
+}
+
+// c0 sends a request, works and exits. Then c1 sends one and fails, perhaps because c0 has left its lease behind.
+func TestLeaseInARowOutlivesItsHolder(t *testing.T) {
+	h := history.Events{
+		{Op: history.OpStart}, {At: 2, Op: history.OpWork}, {At: 2, Op: history.OpExit, Phase: history.OK},
+		{At: 2, Client: 1, Op: history.OpStart}, {At: 9, Client: 1, Op: history.OpExit, Phase: history.Fail},
+	}
+	const takes = " UPDATE locks SET until = now() WHERE until < now() -> UPDATE "
+	for _, c := range []struct {
+		first, second string
+		want          bool
+	}{
+		{"0" + takes + "1", "1" + takes + "0", true},
+		{"0" + takes + "1", "1" + takes + "1", false},
+		{"0" + takes + "0", "1" + takes + "0", false},
+		{"0" + takes + "1", "1 UPDATE settings SET n = 1 -> UPDATE 0", false},
+		// Replicas that race to set up a table fail like this too.
+		{"0 INSERT INTO locks VALUES (1) -> INSERT 0 1", "1 INSERT INTO locks VALUES (1) -> error 23505", false},
+		{"0" + takes + "1", "1 UPDATE locks SET until = now() -> error 40P01", false},
+	} {
+		if got := converse("orders", c.first, "0 SELECT 1 -> SELECT 1", c.second).failsIfHeld(h, true); got != c.want {
+			t.Errorf("%s, then %s: got %t", c.first, c.second, got)
+		}
+	}
+}
+
+// c0 works at 3, and is slow to exit. c1 fails meanwhile.
+func TestProcessThatGotTheLockWasNotHeldOut(t *testing.T) {
+	h := history.Events{
+		{Op: history.OpStart}, {Client: 1, Op: history.OpStart}, {At: 3, Op: history.OpWork},
+		{At: 7, Client: 1, Op: history.OpExit, Phase: history.Fail}, {At: 8, Op: history.OpExit, Phase: history.OK},
+		{At: 9, Client: 1, Op: history.OpStart}, {At: 10, Client: 1, Op: history.OpExit, Phase: history.OK},
+	}
+	const locks, unlocks, reads = " SELECT pg_try_advisory_lock(1) -> t", " SELECT pg_advisory_unlock(1) -> t", " SELECT 1 -> SELECT 1"
+	if converse("orders", "0"+locks, "0"+reads, "0"+reads, "0"+unlocks, "1"+locks, "1"+unlocks).failsIfHeld(h, true) {
+		t.Error("a process that fails after it has got the lock is excused")
+	}
+	if !converse("orders", "0"+locks, "0"+unlocks, "0"+reads, "1"+locks, "1"+reads, "1"+unlocks).failsIfHeld(h, true) {
+		t.Error("a lock that only guards a look at the lease is taken for the job's lock")
 	}
 }
 
