@@ -77,6 +77,8 @@ type Work struct {
 	// Once is how long a job worked, if replicas that start later find nothing left to do.
 	// Otherwise it is 0.
 	Once Duration `json:"once,omitzero"`
+	// Backlog reports that a job with Once had several parts, of which different replicas did one each.
+	Backlog bool `json:"backlog,omitempty"`
 	// FailsIfHeld reports that a replica exits with an error, and does not wait, while another holds the lock.
 	FailsIfHeld bool `json:"fails_if_held,omitempty"`
 	// EndsWithProcess reports that the lock may be freed at once when its holder dies, as an advisory

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // workHistory parses lines such as "0 work 1 2", in which client 0 works every 100 ms from 1 s to 2 s. The second
@@ -311,6 +312,27 @@ func TestDeclaredLeaseOfApplication(t *testing.T) {
 		}
 		if strings.Join(got, ", ") != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// c0 works after c1 has finished, although it was already running. Later replicas find nothing to do.
+func TestJobWithABacklog(t *testing.T) {
+	for _, c := range []struct {
+		backlog bool
+		second  string
+		want    verdict.Status
+	}{{true, "batch 2", verdict.OK}, {true, "batch 1", verdict.Violation}, {false, "batch 2", verdict.Violation}} {
+		h, _ := workHistory(t, "0 start 0; 1 start 1; 1 work 2 3; 1 exit 3; 0 work 4 5")
+		for i := range h {
+			if h[i].Op == history.OpWork {
+				h[i].Detail = []string{c.second, "batch 1"}[h[i].Client]
+			}
+		}
+		work := history.Work{Job: true, Once: history.Duration(time.Second), Backlog: c.backlog, Every: history.Duration(100 * time.Millisecond)}
+		p := history.Params{Kind: history.KindLeader, TTL: time.Second, Clients: 2, End: 5 * time.Second, Profile: &history.Profile{Work: work}}
+		if got := Check(t.Context(), p, h); got.Verdict != c.want {
+			t.Errorf("%+v: got %s %s", c, got.Verdict, got.Malformed)
 		}
 	}
 }

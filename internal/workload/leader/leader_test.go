@@ -177,7 +177,7 @@ func TestJobThatRunsTwiceAtFirstIsStillDoneOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	apptest.SkipIfStalled(t, s)
-	if got := apptest.Violations(s); s.Profile.Work.Once == 0 || strings.Contains(got, "stuck") {
+	if got := apptest.Violations(s); s.Profile.Work.Once == 0 || s.Profile.Work.Backlog || strings.Contains(got, "stuck") {
 		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
 	}
 }
@@ -195,6 +195,22 @@ func TestJobThatFailsAtFirstIsNoService(t *testing.T) {
 	apptest.SkipIfStalled(t, s)
 	if w := s.Profile.Work; !w.Job || w.Once == 0 {
 		t.Errorf("measured %+v", w)
+	}
+}
+
+// Each replica does the first of two batches that is left. Later ones find nothing to do.
+func TestJobWithABacklogRepeatsNothing(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const job = "flock {shared}/lock sh -c 'for b in a b; do test -e {shared}/$b && continue; " +
+		"for i in 1 2 3 4 5 6; do echo tick $b; sleep 0.25; done; touch {shared}/$b; break; done'"
+	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together")
+	if err != nil {
+		t.Fatal(err)
+	}
+	apptest.SkipIfStalled(t, s)
+	if got := apptest.Violations(s); !s.Profile.Work.Backlog || got != "" {
+		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
 	}
 }
 

@@ -68,6 +68,8 @@ func jobRunsOnce(p *timeline.Pass) {
 		at := events[again.began].Time()
 		switch {
 		case again.began < first.exited:
+		case p.Profile.Work.Backlog && events[again.began].Detail != events[first.began].Detail:
+			// It does the next part of the job.
 		case p.Exempts(mayLookUndone(p, at), index.ExemptTampered):
 		case p.Exempts(lapses(first.client, finished) || lapses(again.client, at), index.ExemptStalled):
 			// Either replica may have read the job's state under a lease that the other then took over.
