@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
@@ -67,10 +68,16 @@ func crashProbe(m history.Profile) script.Probe {
 	}
 }
 
-// hitsTask reports whether the crash in r came during a task. A run may also end before its crash, if
-// the replicas start too slowly.
+// hitsTask reports whether the crash in r came during a task that then had to begin again. A run may also
+// end before its crash, if the replicas start too slowly. And on a slow host, the task may have outlasted
+// its lease, so that another replica was running it already.
 func hitsTask(r *executor.Result) bool {
-	return len(r.Firings) > 0 && r.Outcome.Status != executor.ProbeNotReached
+	if len(r.Firings) == 0 || r.Outcome.Status == executor.ProbeNotReached {
+		return false
+	}
+	f := r.Firings[0]
+	t, _ := worklog.Tasks(r.History).Interrupted(f.Fault.Target, f.At)
+	return t == nil || !t.Done || runAfter(t, f.At) != nil // t is nil if the tasks are too short to hit
 }
 
 // storeTakeover stores in m what a run of crashProbe has shown; see MeasureCrash.

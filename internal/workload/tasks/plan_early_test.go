@@ -183,3 +183,14 @@ func TestRunThatEndsBeforeItsCrashHitsNoTask(t *testing.T) {
 		t.Error("a run without a crash measures the takeover")
 	}
 }
+
+// On a slow host, a task may outlast its lease and be finished by another replica. It then has no reason to begin again.
+func TestCrashInATaskThatIsDoneMeasuresNothing(t *testing.T) {
+	for rest, want := range map[string]bool{"": true, "task! c1 50-60 Task=a": true, "task! c1 25-45 Task=a": false} {
+		_, h := historytest.Parse("start! c0 0; start! c1 0; task! c0 20- Task=a; exit! c0 41 info;" + rest)
+		r := &executor.Result{History: h, Firings: []sim.Firing{{Fault: fault.Fault{Effect: fault.Crash}, At: 40}}, Outcome: new(executor.Outcome)}
+		if got := hitsTask(r); got != want {
+			t.Errorf("%q: got %t", rest, got)
+		}
+	}
+}
