@@ -431,7 +431,7 @@ func TestRenewIsNotConfirmedByWriteWithoutItsData(t *testing.T) {
 		a.store.always(slow)
 		for range 2 { // the second conflicts with the first, and is sent again
 			go func() { _ = l.Renew(t.Context()) }()
-			time.Sleep(100 * ms)
+			time.Sleep(400 * ms) // far enough apart that the random waits after conflicts keep their order
 		}
 		l.SetData([]byte("new"))
 		if err := l.Renew(t.Context()); err != nil {
