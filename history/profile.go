@@ -77,8 +77,9 @@ type Work struct {
 	// Once is how long a job worked, if replicas that start later find nothing left to do.
 	// Otherwise it is 0.
 	Once Duration `json:"once,omitzero"`
-	// Backlog reports that a job with Once had several parts, of which different replicas did one each.
-	Backlog bool `json:"backlog,omitempty"`
+	// Parts is how many processes a job with Once needs if they run one after another, as when each does one
+	// batch of a backlog. 0 means 1.
+	Parts int `json:"parts,omitempty"`
 	// FailsIfHeld reports that a replica exits with an error, and does not wait, while another holds the lock.
 	FailsIfHeld bool `json:"fails_if_held,omitempty"`
 	// EndsWithProcess reports that the lock may be freed at once when its holder dies, as an advisory

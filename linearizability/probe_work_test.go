@@ -316,21 +316,18 @@ func TestDeclaredLeaseOfApplication(t *testing.T) {
 	}
 }
 
-// c0 works after c1 has finished, although it was already running. Later replicas find nothing to do.
-func TestJobWithABacklog(t *testing.T) {
+// Two replicas were already running when another finished. Later replicas find nothing to do.
+func TestJobInParts(t *testing.T) {
+	const twice = "0 start 0; 1 start 1; 2 start 1; 1 work 2 3; 1 exit 3; 0 work 4 5; 0 exit 5"
+	const thrice = twice + "; 2 work 6 7"
 	for _, c := range []struct {
-		backlog bool
-		second  string
-		want    verdict.Status
-	}{{true, "batch 2", verdict.OK}, {true, "batch 1", verdict.Violation}, {false, "batch 2", verdict.Violation}} {
-		h, _ := workHistory(t, "0 start 0; 1 start 1; 1 work 2 3; 1 exit 3; 0 work 4 5")
-		for i := range h {
-			if h[i].Op == history.OpWork {
-				h[i].Detail = []string{c.second, "batch 1"}[h[i].Client]
-			}
-		}
-		work := history.Work{Job: true, Once: history.Duration(time.Second), Backlog: c.backlog, Every: history.Duration(100 * time.Millisecond)}
-		p := history.Params{Kind: history.KindLeader, TTL: time.Second, Clients: 2, End: 5 * time.Second, Profile: &history.Profile{Work: work}}
+		parts  int
+		events string
+		want   verdict.Status
+	}{{0, twice, verdict.Violation}, {1, twice, verdict.Violation}, {2, twice, verdict.OK}, {2, thrice, verdict.Violation}, {3, thrice, verdict.OK}} {
+		h, _ := workHistory(t, c.events)
+		work := history.Work{Job: true, Once: history.Duration(time.Second), Parts: c.parts, Every: history.Duration(100 * time.Millisecond)}
+		p := history.Params{Kind: history.KindLeader, TTL: time.Second, Clients: 3, End: h[len(h)-1].Time(), Profile: &history.Profile{Work: work}}
 		if got := Check(t.Context(), p, h); got.Verdict != c.want {
 			t.Errorf("%+v: got %s %s", c, got.Verdict, got.Malformed)
 		}

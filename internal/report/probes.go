@@ -238,7 +238,8 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 		return t
 	}
 	if a := s.Scenario.Application; a != nil {
-		kind := cmp.Or(when(m.Work.Backlog, "a job with a backlog"), when(m.Work.Once > 0, "a job that works only once"), when(m.Work.Job, "a job"), "a service")
+		kind := cmp.Or(when(m.Work.Parts > 1, fmt.Sprintf("a job in %d parts", m.Work.Parts)),
+			when(m.Work.Once > 0, "a job that works only once"), when(m.Work.Job, "a job"), "a service")
 		lease := cmp.Or(when(m.Deadline, show(m.Lease)+", as its requests state"), when(a.TTL > 0, show(a.TTL)+", as --ttl declares"))
 		pattern := strings.TrimSpace(m.Work.LockRequests)
 		if a.Lease != "" {

@@ -167,17 +167,18 @@ func TestJobs(t *testing.T) {
 }
 
 // The second replica of the first run does the job too, since it has looked too early. Later ones find nothing to do.
+// Each process prints other lines, as if it did another part of the job.
 func TestJobThatRunsTwiceAtFirstIsStillDoneOnce(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	const job = "test -e {shared}/done && exit; " +
-		"flock {shared}/lock sh -c 'for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; touch {shared}/done'"
+		"flock {shared}/lock sh -c 'for i in 1 2 3 4 5 6; do echo tick $$; sleep 0.25; done; touch {shared}/done'"
 	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together")
 	if err != nil {
 		t.Fatal(err)
 	}
 	apptest.SkipIfStalled(t, s)
-	if got := apptest.Violations(s); s.Profile.Work.Once == 0 || s.Profile.Work.Backlog || strings.Contains(got, "stuck") {
+	if got := apptest.Violations(s); s.Profile.Work.Once == 0 || !strings.Contains(got, "ran-twice") || strings.Contains(got, "stuck") {
 		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
 	}
 }
@@ -198,18 +199,18 @@ func TestJobThatFailsAtFirstIsNoService(t *testing.T) {
 	}
 }
 
-// Each replica does the first of two batches that is left. Later ones find nothing to do.
+// Each replica does the first of two batches that is left, and prints the same lines. Later ones find nothing to do.
 func TestJobWithABacklogRepeatsNothing(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	const job = "flock {shared}/lock sh -c 'for b in a b; do test -e {shared}/$b && continue; " +
-		"for i in 1 2 3 4 5 6; do echo tick $b; sleep 0.25; done; touch {shared}/$b; break; done'"
+		"for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; touch {shared}/$b; break; done'"
 	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together")
 	if err != nil {
 		t.Fatal(err)
 	}
 	apptest.SkipIfStalled(t, s)
-	if got := apptest.Violations(s); !s.Profile.Work.Backlog || got != "" {
+	if got := apptest.Violations(s); s.Profile.Work.Parts != 2 || got != "" {
 		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
 	}
 }

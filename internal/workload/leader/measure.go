@@ -177,9 +177,6 @@ func (g *group) measure(r *executor.Result) error {
 		// The contender found nothing to do, once the job had been finished. So the job is done only
 		// once, as a migration is. Work.Once records that, as the time that the work took.
 		work.Once = history.Duration(last - began)
-		// If the contender worked before that, it has either repeated the job or done the next part of it.
-		opening := func(client int) string { return first(r.History, history.OpWork, client).Detail }
-		work.Backlog = succeeds && opening(contender.Index()) != opening(victim.Index())
 	case !work.Job && succeeds:
 		// Two replicas of a service have worked without a fault. Unless a mistake in the set-up
 		// explains that, the checker will report a violation.

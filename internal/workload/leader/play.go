@@ -31,11 +31,22 @@ import (
 // profile in the result's Scenario.Probe. That profile lacks the time of a takeover, which only a run
 // with a crash can show.
 func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error) {
-	return play(ctx, app, s, backends, nil)
+	if s.Probe.Profile.Work != (history.Work{}) {
+		return play(ctx, app, s, backends, (*group).playScript)
+	}
+	r, err := play(ctx, app, s, backends, (*group).firstRun)
+	if err != nil {
+		return r, err
+	}
+	return r, measureParts(r, func(steps func(*group)) (*executor.Result, error) {
+		return play(ctx, app, r.Scenario, backends, steps)
+	})
 }
 
-// play is like Play. If l is not nil, it also brings in a rival to follow that lead; see rival.go.
-func play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *lead) (*executor.Result, error) {
+// play is like Play, but its script is the function steps.
+func play(
+	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, steps func(*group),
+) (*executor.Result, error) {
 	g, err := newGroup(app, s)
 	if err != nil {
 		return nil, err
@@ -43,7 +54,7 @@ func play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 	r, err := g.Play(ctx, backends, replica.Hooks{
 		Classifier: g.requests.Classifier,
 		ClassOf:    g.requests.classOf,
-		Script:     func() { g.play(l) },
+		Script:     func() { steps(g) },
 		Line:       g.lineOp,
 		Request:    g.noteRequest,
 		Complete:   g.addLeases,
@@ -102,18 +113,6 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 		requests: &classifier{Classifier: c, secrets: replicas.Secrets(), declaredLease: app.TTL.D()},
 	}
 	return g, replica.Validate(*g.probe, Starting, Takeover, Waiting, Leader, Standby, replica.Server)
-}
-
-// play plays the script of the probe, and follows the lead l if that is not nil.
-func (g *group) play(l *lead) {
-	switch {
-	case g.Measures():
-		g.firstRun()
-	case l != nil:
-		g.playWithRival(*l)
-	default:
-		g.playScript()
-	}
 }
 
 // lineOp says whether a line that a replica has printed is a unit of work or ordinary output.

@@ -42,7 +42,9 @@ func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 		if err != nil || s.Probe.Profile.Work == (history.Work{}) {
 			return r, err
 		}
-		return followLead(ctx, r, func(l *lead) (*executor.Result, error) { return play(ctx, app, s, backends, l) }), nil
+		return followLead(ctx, r, func(l *lead) (*executor.Result, error) {
+			return play(ctx, app, s, backends, func(g *group) { g.playWithRival(*l) })
+		}), nil
 	})
 }
 

@@ -49,35 +49,40 @@ func attempts(events history.Events) (all []attempt) {
 //
 // The check applies if later replicas found nothing to do in the run without faults. Such a job may
 // still be periodic, and be due again by chance. So a repetition counts only if its process had started
-// before the job was finished, and if no process that started later has worked.
+// before the job was finished, and if no process that started later has worked. A job in several parts
+// is finished when as many processes have each finished one.
 func jobRunsOnce(p *timeline.Pass) {
 	if !p.HasReplicas() || p.Profile.Work.Once == 0 {
 		return
 	}
 	events := p.Index.Events
 	all := attempts(events)
-	i := slices.IndexFunc(all, func(a attempt) bool { return finishes(p, a) })
-	if i < 0 || slices.ContainsFunc(all, func(a attempt) bool { return a.started > all[i].exited }) {
+	parts := max(1, p.Profile.Work.Parts)
+	finishers := slices.DeleteFunc(slices.Clone(all), func(a attempt) bool { return !finishes(p, a) })
+	if len(finishers) < parts {
 		return
 	}
-	first := all[i]
-	finished := events[first.exited].Time()
+	finishers = finishers[:parts]
+	last := finishers[parts-1]
+	if slices.ContainsFunc(all, func(a attempt) bool { return a.started > last.exited }) {
+		return
+	}
+	finished := events[last.exited].Time()
 	lapses := func(client int, at time.Duration) bool { return p.ReplicasHaveLease() && p.ReplicaMayLapse(client, at) }
+	lapsed := slices.ContainsFunc(finishers, func(a attempt) bool { return lapses(a.client, events[a.exited].Time()) })
 	p.Tally.Count(index.NotExempt)
 	for _, again := range all {
 		at := events[again.began].Time()
 		switch {
-		case again.began < first.exited:
-		case p.Profile.Work.Backlog && events[again.began].Detail != events[first.began].Detail:
-			// It does the next part of the job.
+		case again.began < last.exited:
 		case p.Exempts(mayLookUndone(p, at), index.ExemptTampered):
-		case p.Exempts(lapses(first.client, finished) || lapses(again.client, at), index.ExemptStalled):
+		case p.Exempts(lapsed || lapses(again.client, at), index.ExemptStalled):
 			// Either replica may have read the job's state under a lease that the other then took over.
-		case p.Exempts(mayHaveBeenDeposed(p, again, events[first.began].Time()), index.ExemptMayHaveExpired):
+		case p.Exempts(mayHaveBeenDeposed(p, again, events[last.began].Time()), index.ExemptMayHaveExpired):
 		default:
 			s := verdict.Symptom{Kind: verdict.RanTwice, Note: "does the job again", Client: again.client, At: at, Timing: true}
-			p.Report(s, []int{again.started, first.began, first.exited, again.began},
-				"began the job %s after c%d had finished it", workTime(at-finished), first.client)
+			p.Report(s, []int{again.started, last.began, last.exited, again.began},
+				"began the job %s after c%d had finished it", workTime(at-finished), last.client)
 		}
 	}
 }
