@@ -54,6 +54,10 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 			e.Fault = &fault.Fault{Effect: fault.Latency, Target: e.Client, Amount: int64(time.Millisecond)}
 			add(history.OpFault, history.Invoke, from, 0)
 			add(history.OpFault, history.OK, to, 0)
+		case "clock": // until the second number
+			e.Fault = &fault.Fault{Effect: fault.ClockOffset, Target: e.Client, Amount: -int64(time.Minute)}
+			add(history.OpFault, history.Invoke, from, 0)
+			add(history.OpFault, history.OK, to, 0)
 		case "crash":
 			e.Fault = &fault.Fault{Effect: fault.Crash, Target: e.Client}
 			add(history.OpFault, history.Invoke, from, 0)
@@ -190,6 +194,7 @@ func TestWork(t *testing.T) {
 		{name: "from one that has stopped", history: "1 claim 1 3; 1 work 1 2; 1 cut 1.5 5; 0 claim 3 3", want: "c0 early-takeover warning"},
 		{name: "from one that is dead", history: "1 claim 1 3; 1 work 1 2; 1 killed 2; 0 claim 3 3", want: "c0 early-takeover warning"},
 		{name: "from one that is only idle", history: "1 claim 1 3; 1 work 1 2; 0 claim 3 3", want: "c0 overwrite violation"},
+		{name: "from one with a wrong clock", history: "1 claim 1 3; 1 work 1 2; 1 clock 1.5 5; 0 claim 3 3", want: "c0 overwrite violation"},
 		{name: "the release of another's lease", history: "1 claim 1 3; 1 work 1 2; 1 cut 1.5 5; 0 claim 3", want: "c0 overwrite violation"},
 		{name: "a lease that the server forgot", history: "1 claim 1 3; 1 work 1 3; 0 lost-write 1.2 1.3; 0 claim 2"},
 		{name: "an expired lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 4 3"},

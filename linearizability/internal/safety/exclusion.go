@@ -579,10 +579,12 @@ func noOverwrite(p *timeline.Pass) {
 
 // hasStopped reports whether the replica that took the given lease had no more use for it at the given time.
 // That is so if it had exited or was hit by a fault, and did not work in the rest of the lease. A replica
-// that merely has nothing to do still relies on its lease.
+// that merely has nothing to do still relies on its lease, and a wrong clock stops no replica.
 func hasStopped(p *timeline.Pass, lease history.Event, at time.Duration) bool {
 	exited := p.LastEvent(lease.Client, at, history.OpExit) > p.LastEvent(lease.Client, lease.Time(), history.OpStart)
-	hit := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.Hits(lease.Client) && f.Overlaps(lease.Time(), at) })
+	hit := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+		return f.Hits(lease.Client) && f.Overlaps(lease.Time(), at) && f.Impact() != fault.Skews
+	})
 	work := p.LastEvent(lease.Client, lease.Time()+lease.TTL, history.OpWork)
 	return (exited || hit) && (work < 0 || p.Index.Events[work].Time() < at)
 }
