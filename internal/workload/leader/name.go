@@ -141,7 +141,10 @@ func requestsOf(p script.Probe, m workload.Mechanism, client int) []string {
 func takesOverEarly(r *executor.Result, s verdict.Symptom) bool {
 	p, works := r.Scenario.Probe, first(r.History, history.OpWork, s.Client)
 	standby := p.Point.Step == Leader && s.Client != script.Victim && (works.At == 0 || works.Time() > s.At)
-	return s.Kind == verdict.Overwrite && standby && p.Fault.Impact() != fault.Skews
+	takes := slices.ContainsFunc(r.History, func(e history.Event) bool {
+		return e.Op == history.OpClaim && e.Client == s.Client && e.Time() == s.At && e.TTL > 0
+	})
+	return s.Kind == verdict.Overwrite && standby && takes && p.Fault.Impact() != fault.Skews
 }
 
 // IDPerProbe returns true, because the calls of an application are not seen.
@@ -213,10 +216,10 @@ func failsAfterDeletion(r *executor.Result, s verdict.Symptom) bool {
 	}
 	last := own[len(own)-1]
 	for _, before := range slices.Backward(own[:len(own)-1]) {
-		if before.Text == last.Text {
+		if before.Text == last.Text && before.Server == last.Server {
 			return before.TookEffect() > 0 && slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
 				between := before.TookEffect() < q.TookEffect() && q.TookEffect() < last.Delivered
-				return between && q.Client != s.Client && q.Deletes != nil && namesDeleted(last.Text, q.Deletes)
+				return between && q.Client != s.Client && q.Server == last.Server && q.Deletes != nil && namesDeleted(last.Text, q.Deletes)
 			})
 		}
 	}

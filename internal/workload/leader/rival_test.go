@@ -223,6 +223,14 @@ func TestTitleOfAFailureNamesADeletion(t *testing.T) {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}
+	for elsewhere := range 3 {
+		r := guessedRun()
+		r.Requests = slices.DeleteFunc(wiretest.Converse(renews, deletes, refused).Since(0), func(q wire.Request) bool { return q.Background })
+		r.Requests[elsewhere].Server = 1
+		if got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.ReplicaFails, At: ms}); strings.Contains(got, "delete") {
+			t.Errorf("request %d went to another server, but got %q", elsewhere, got)
+		}
+	}
 }
 
 // A standby that counts the lease wrongly shows that in any takeover, whichever fault has stopped the leader.
@@ -231,13 +239,24 @@ func TestEarlyTakeoverIsNotBlamedOnTheLeadersFault(t *testing.T) {
 	for effect, want := range map[fault.Effect]string{
 		fault.KillMain: atTakeover, fault.Partition: atTakeover, fault.ClockJump: workload.ClockReading,
 	} {
-		r := guessedRun(works(0, 1000*ms, 2000*ms), works(1, 3100*ms, 4000*ms))
-		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: effect}}
+		r := overwrittenRun(effect, time.Second)
 		got, title := (Workload{}).Trace(r, early).Requests, (Workload{}).Title(r, early)
 		if len(got) != 1 || got[0] != want || strings.HasPrefix(title, "A standby") != (want == atTakeover) {
 			t.Errorf("%s: %q arose at %q, want %q", effect, title, got, want)
 		}
 	}
+	if title := (Workload{}).Title(overwrittenRun(fault.Partition, 0), early); strings.Contains(title, "takes over") {
+		t.Errorf("a standby that only deletes the record has the title %q", title)
+	}
+}
+
+// overwrittenRun returns a run in which the effect hits c0, and c1 writes the lock's record at 3s, with the given ttl.
+func overwrittenRun(effect fault.Effect, ttl time.Duration) *executor.Result {
+	claim := history.Event{At: int64(3000 * ms), Op: history.OpClaim, Phase: history.OK, Client: 1}
+	claim.TTL = ttl
+	r := guessedRun(works(0, 1000*ms, 2000*ms), history.Events{claim}, works(1, 3100*ms, 4000*ms))
+	r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: effect}}
+	return r
 }
 
 // c1 succeeds c0, and its request is delayed until 3s. c2 works beside it from before or from after that time.
