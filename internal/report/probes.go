@@ -233,7 +233,7 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 		length := when(m.Work.Tasks.Ends, "each takes up to "+show(m.Work.Tasks.Length))
 		t.add("tasks", clauses(cmp.Or(string(declared.Delivery), string(history.AtLeastOnce)+" by default"), "at most "+show(m.Work.Every)+" apart", length))
 		if m.Takeover > 0 {
-			t.add("crash", cmp.Or(when(m.Permanent, "no task began again"), "the interrupted task began again after "+show(m.Takeover)))
+			t.add("crash", "the interrupted task "+cmp.Or(when(m.Permanent, "did not begin again"), "began again after "+show(m.Takeover)))
 		}
 		return t
 	}

@@ -100,7 +100,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	params := leader.Params
 	if s.Kind == history.KindTasks {
 		if m.Permanent {
-			return errors.New("no task began again after a crash, so there is no failover; see locksim probe")
+			return errors.New("the interrupted task did not begin again after a crash, so there is no failover; see locksim probe")
 		}
 		step = tasks.Work
 		add = (*tally).addRedelivery
