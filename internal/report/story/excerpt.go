@@ -395,23 +395,21 @@ func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
 	if q.Fault != "" && q.Fault.Info().OnMessage() {
 		l.Notes = append(l.Notes, "fault: "+string(q.Fault))
 	}
-	out, back, slow := q.Delivered-q.Sent, q.Answered-q.Delivered, x.slow
-	if l.Faulted && q.Fault.Info().Impact == fault.Delays { // however briefly
-		slow = min(slow, max(out, back))
-	}
+	out, back := q.Delivered-q.Sent, q.Answered-q.Delivered
+	delayedBy := func(e fault.Effect) bool { return l.Faulted && q.Fault == e } // however briefly
 	switch {
 	case l.Undelivered:
 		l.Notes = append(l.Notes, "not delivered")
-	case out >= slow:
+	case out >= x.slow, delayedBy(fault.DelayRequest):
 		l.At, l.Reply, l.Undelivered, l.Unanswered, l.frees = q.Sent, "", true, true, false
 		l.Notes, later.Notes = append(l.Notes, "held up"), []string{"arrives, sent at " + Time(q.Sent)}
 		return []*Line{&l, &later}
-	case back >= slow, x.otherFaultDuring(q):
+	case back >= x.slow, delayedBy(fault.DelayReply) && !l.Unanswered, x.otherFaultDuring(q):
 		l.Reply, l.Unanswered = "", true
 		later.order, later.At, later.Notes = -1, q.Answered, []string{"reply to the request of " + Time(l.At)}
 		later.late = len(x.during(Fault, q.Client, q.Answered-back/2)) > 0 // or else the server let it wait
 		return []*Line{&l, &later}
-	case l.Unanswered && q.Replied-q.Delivered >= slow: // the server let it wait, and then the reply was lost
+	case l.Unanswered && q.Replied-q.Delivered >= x.slow: // the server let it wait, and then the reply was lost
 		l.At = q.Replied
 		l.Notes = append(l.Notes, "sent at "+Time(q.Sent), "gets no reply")
 	case l.Unanswered:

@@ -326,6 +326,27 @@ func TestReplyAfterTheFaultOfAnotherClientFollowsIt(t *testing.T) {
 	r.want(t, 10, `c0 crashes.*\nc1 INSERT job -> 1 row`)
 }
 
+// On a busy host, the leg that no fault has delayed may take longer than the one that a fault has.
+func TestBriefDelayIsToldWhereItWasInjected(t *testing.T) {
+	for _, c := range []struct {
+		effect    fault.Effect
+		out, back time.Duration
+		want      string
+	}{
+		{fault.DelayRequest, 2 * time.Millisecond, 5 * time.Millisecond, "held up"},
+		{fault.DelayReply, 5 * time.Millisecond, 2 * time.Millisecond, "reply to the request"},
+	} {
+		r := newProbe()
+		q := r.request(0, "PUT lock", "1")
+		q.Fault, q.Delivered, q.Answered = c.effect, q.Sent+c.out, q.Sent+c.out+c.back
+		r.inject(0, c.effect)
+		r.History[0].Fault.Nth = 1
+		r.now = q.Answered
+		r.call(1, history.OpAcquire, "PUT lock").cite()
+		r.want(t, 10, c.want)
+	}
+}
+
 // taskStory returns the story of the task job7, with a line of text for each of its lines.
 func (r *recorder) taskStory(limit int) (text string) {
 	r.Params.Kind = history.KindTasks
