@@ -77,11 +77,15 @@ func (l *lifetime) overlaps(o *lifetime) bool {
 }
 
 // workedAt reports whether any of the processes was at work at the given time: it had done its first
-// unit of work, and had not exited yet.
+// unit of work, and had not exited yet. One that has finished was at work only until its last unit,
+// because it may have released the lock long before its exit.
 func workedAt(all []*lifetime, at int64) bool {
 	return slices.ContainsFunc(all, func(l *lifetime) bool {
-		runs := l.exit.At == 0 || at < l.exit.At
-		return runs && 0 < l.firstWork && l.firstWork < at
+		until := l.exit.At
+		if l.finished() {
+			until = l.lastWork
+		}
+		return 0 < l.firstWork && l.firstWork < at && (until == 0 || at < until)
 	})
 }
 
@@ -95,13 +99,24 @@ func (l *lifetime) lastRequest(requests []wire.Request) wire.Request {
 	return wire.Request{}
 }
 
+// heldUntil returns the latest time at which the process l can have sent the release of its lock. That is
+// the time of its last deletion or unlock after its work, or else of its last request.
+func (l *lifetime) heldUntil(requests []wire.Request) time.Duration {
+	for _, q := range slices.Backward(requests) {
+		if l.hasSent(q) && int64(q.Sent) > l.lastWork && (q.Deletes != nil || q.Releases != wire.Hold{}) {
+			return q.Sent
+		}
+	}
+	return l.lastRequest(requests).Sent
+}
+
 // gaveUpDuringWork reports whether the failed process l gave up while another was at work. A process may
-// take long to exit, so it also counts if l had got its last reply before the other sent its last request.
+// take long to exit, so it also counts if l had got its last reply before the other released the lock.
 func (l *lifetime) gaveUpDuringWork(all []*lifetime, requests []wire.Request) bool {
 	last := l.lastRequest(requests)
 	done := max(last.Sent, last.Answered)
 	return workedAt(all, l.exit.At) || done > 0 && slices.ContainsFunc(all, func(o *lifetime) bool {
-		return 0 < o.firstWork && o.firstWork < l.exit.At && done < o.lastRequest(requests).Sent
+		return 0 < o.firstWork && o.firstWork < l.exit.At && done < o.heldUntil(requests)
 	})
 }
 

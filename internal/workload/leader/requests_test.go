@@ -170,6 +170,12 @@ func TestRenewalInterval(t *testing.T) {
 	}
 }
 
+// workingUntil returns h with a last unit of work of c0, just before the first event at the given time.
+func workingUntil(at int64, h history.Events) history.Events {
+	i := slices.IndexFunc(h, func(e history.Event) bool { return e.At == at })
+	return slices.Insert(slices.Clone(h), i, history.Event{At: at, Op: history.OpWork})
+}
+
 func TestFailsIfHeld(t *testing.T) {
 	h := history.Events{
 		{Op: history.OpStart}, {At: 1, Op: history.OpWork}, {At: 1, Client: 1, Op: history.OpStart},
@@ -184,7 +190,7 @@ func TestFailsIfHeld(t *testing.T) {
 		"1 CREATE TABLE versions () -> error 23505":      false,
 		"1 INSERT INTO orders VALUES (1) -> error 23505": false,
 	} {
-		if got := converse("orders", line).failsIfHeld(h, true); got != want {
+		if got := converse("orders", line).failsIfHeld(workingUntil(6, h), true); got != want {
 			t.Errorf("%s: got %t", line, got)
 		}
 	}
@@ -197,7 +203,7 @@ func TestFailsIfHeld(t *testing.T) {
 	if !converse("orders", refused).failsIfHeld(late, true) || converse("orders", refused, granted).failsIfHeld(late, true) {
 		t.Error("the answer to its last request for the lock does not decide")
 	}
-	if converse("orders").failsIfHeld(h[:5], true) {
+	if converse("orders").failsIfHeld(workingUntil(6, h[:5]), true) {
 		t.Error("a job that never succeeds again is taken for one that fails if the lock is held")
 	}
 }
@@ -266,8 +272,30 @@ func TestProcessThatGotTheLockWasNotHeldOut(t *testing.T) {
 	if converse("orders", "0"+locks, "0"+reads, "0"+reads, "0"+unlocks, "1"+locks, "1"+unlocks).failsIfHeld(h, true) {
 		t.Error("a process that fails after it has got the lock is excused")
 	}
-	if !converse("orders", "0"+locks, "0"+unlocks, "0"+reads, "1"+locks, "1"+reads, "1"+unlocks).failsIfHeld(h, true) {
+	if !converse("orders", "0"+locks, "0"+unlocks, "0"+reads, "1"+locks, "1"+reads, "1"+unlocks).failsIfHeld(workingUntil(8, h), true) {
 		t.Error("a lock that only guards a look at the lease is taken for the job's lock")
+	}
+}
+
+// c0 works until 2, releases the lock, and is slow to exit. c1 asks for the lock, and fails meanwhile.
+func TestHolderIsNotAtWorkUntilItExits(t *testing.T) {
+	h := history.Events{
+		{Op: history.OpStart}, {Client: 1, Op: history.OpStart}, {At: 1, Op: history.OpWork}, {At: 2, Op: history.OpWork},
+		{At: 7, Client: 1, Op: history.OpExit, Phase: history.Fail}, {At: 8, Op: history.OpExit, Phase: history.OK},
+		{At: 9, Client: 1, Op: history.OpStart}, {At: 10, Client: 1, Op: history.OpExit, Phase: history.OK},
+	}
+	const takes, releases, reads, reports = " set job a nx px 9 -> +OK", "0 del job -> :1", " get job -> $-1", "0 incr runs -> :1"
+	for _, c := range []struct {
+		lines []string
+		want  bool
+	}{
+		{[]string{"0" + takes, "0" + reads, releases, "1" + takes}, false},
+		{[]string{"0" + takes, "0" + reads, releases, "1" + takes, reports}, false},
+		{[]string{"0" + takes, "0" + reads, "1" + reads, releases}, true},
+	} {
+		if got := converse("orders", c.lines...).failsIfHeld(h, true); got != c.want {
+			t.Errorf("%q: got %t", c.lines, got)
+		}
 	}
 }
 
@@ -445,6 +473,7 @@ func TestTimeoutDoesNotHideThatJobFailsIfHeld(t *testing.T) {
 			{At: 7, Client: 1, Op: history.OpStart}, {At: 8, Client: 1, Op: history.OpExit, Phase: history.OK},
 		}
 		h[1].TimedOut = timedOut
+		h = workingUntil(6, h)
 		w := converse("orders")
 		if first, later := w.failsIfHeld(h, true), w.failsIfHeldLater(h, nil, 0); first != timedOut || later != timedOut {
 			t.Errorf("timed out: %t; got %t and %t", timedOut, first, later)
@@ -461,6 +490,7 @@ func TestIdleHolderKeepsJobOut(t *testing.T) {
 		{At: 5, Op: history.OpStart}, {At: 6, Client: 1, Op: history.OpStart},
 		{At: 7, Client: 1, Op: history.OpExit, Phase: history.Fail}, {At: 8, Op: history.OpExit, Phase: history.OK},
 	}
+	h = workingUntil(4, h)
 	if w := converse("orders"); !w.failsIfHeld(h, true) || !w.failsIfHeldLater(h, nil, 0) {
 		t.Error("a holder that does no work is not taken for a holder")
 	}
