@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/explore"
@@ -211,6 +212,38 @@ func TestJobWithABacklogRepeatsNothing(t *testing.T) {
 	}
 	apptest.SkipIfStalled(t, s)
 	if got := apptest.Violations(s); s.Profile.Work.Parts != 2 || got != "" {
+		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
+	}
+}
+
+// The backlog outlasts the first run, so the job seems to have work at all times. A probe then drains it.
+func TestDrainedBacklogIsNoStuckLock(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const job = "flock {shared}/lock sh -c 'for b in a b c d; do test -e {shared}/$b && continue; " +
+		"for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; touch {shared}/$b; break; done'"
+	app := subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick", TTL: history.Duration(3 * time.Second)}
+	s, err := apptest.Run(t, "none", app, "in-turn")
+	if err != nil {
+		t.Fatal(err)
+	}
+	apptest.SkipIfStalled(t, s)
+	if got, parts := apptest.Violations(s), s.Probes[0].Params.Profile.Work.Parts; got != "" || parts != 4 {
+		t.Errorf("got %q with %d parts, and measured %+v", got, parts, s.Profile.Work)
+	}
+}
+
+// The job skips its work while the lock is held, and a crash leaves it held. That looks like the end of a backlog.
+func TestStuckLockIsNoDrainedBacklog(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const job = "mkdir {shared}/lock || exit 0; for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; rmdir {shared}/lock"
+	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "leader/0/crash")
+	if err != nil {
+		t.Fatal(err)
+	}
+	apptest.SkipIfStalled(t, s)
+	if got := apptest.Violations(s); !strings.Contains(got, "stuck") {
 		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
 	}
 }

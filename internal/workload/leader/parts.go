@@ -1,48 +1,99 @@
 package leader
 
-// This file tells a job that has several parts from one that has repeated itself. Both look alike in
-// the first run: two replicas work, and later ones find nothing to do. But a replica that runs alone
-// races with nobody, so a job that needs two processes then has two parts.
+// This file finds out whether a job has several parts, as one has that does one batch of a backlog in each
+// run. Such a job can look like a broken one in two ways. Two replicas work and later ones find nothing to do,
+// as if a migration had run twice. Or the work ceases for good, as if the lock were stuck. But a replica that
+// runs alone has no rival and no fault, so if it does the same, the lock is not to blame.
 
 import (
+	"context"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// measureParts sets Work.Parts in the profile of the first run, if several processes of that run have
-// finished a job that is done only once. To do so, it has playAgain play a script on a new server.
-func measureParts(first *executor.Result, playAgain func(func(*group)) (*executor.Result, error)) error {
-	seen := countFinished(first)
-	if first.Params.Profile.Work.Once == 0 || seen < 2 {
-		return nil
+// mayHaveParts reports whether the run r would accuse a job, and parts of the job may explain that.
+// measures says whether r is the first run.
+func mayHaveParts(ctx context.Context, r *executor.Result, measures bool) bool {
+	work := r.Params.Profile.Work
+	if work.Once > 0 {
+		return measures && len(finishers(lifetimes(r.History))) > 1
 	}
-	alone, err := playAgain(func(g *group) { g.runAlone(seen + 1) })
+	return work.Job && runsOutOfWork(r.History) && workload.Shows(judged(ctx, r), verdict.Stuck)
+}
+
+// runsOutOfWork reports whether a process has started and exited successfully after the last work in h.
+func runsOutOfWork(h history.Events) bool {
+	succeeds := map[int]bool{} // by client, whether its next exit is successful
+	for _, e := range slices.Backward(h) {
+		switch {
+		case e.Op == history.OpWork:
+			return false
+		case e.Op == history.OpExit:
+			succeeds[e.Client] = e.Phase == history.OK
+		case e.Op == history.OpStart && succeeds[e.Client]:
+			return true
+		}
+	}
+	return false
+}
+
+// measureParts has playAgain run one replica alone on a new server, until it has worked in more processes
+// than all replicas of r have, or its work ceases. It records the outcome in the profile of r.
+func measureParts(r *executor.Result, playAgain func(func(*group)) (*executor.Result, error)) error {
+	worked := countWorkers(r.History)
+	alone, err := playAgain(func(g *group) { g.runAlone(worked + 1) })
 	if err != nil {
 		return err
 	}
-	parts := countFinished(alone)
-	if !endsIdle(lifetimes(alone.History)) {
-		parts = max(parts, seen) // the run has not shown that the job ends any sooner
+	all := lifetimes(alone.History)
+	parts := finishers(all)
+	work := &r.Params.Profile.Work
+	switch {
+	case 0 < len(parts) && len(parts) <= worked && endsIdle(all):
+		work.Once = history.Duration(parts[0].lastWork - parts[0].firstWork)
+		work.Parts = len(parts)
+	case work.Once > 0:
+		work.Parts = worked // nothing shows that the job needs fewer
 	}
-	first.Params.Profile.Work.Parts = parts
-	first.Scenario.Probe.Profile.Work.Parts = parts
+	r.Scenario.Probe.Profile.Work = *work
 	return nil
 }
 
-// runAlone is a script that runs only the victim, until n of its processes have exited successfully.
+// runAlone is a script that runs only the victim, until n of its processes have worked and exited, or it has
+// not worked for longer than a takeover needs.
 func (g *group) runAlone(n int) {
 	victim := g.Replicas()[script.Victim]
-	victim.Start()
-	g.Until(replica.FirstStartLimit, func() bool {
-		s := victim.Status()
-		return s.Exits-s.Failures >= n
-	})
+	g.startLeader(victim)
+	for {
+		exits := victim.Status().Exits
+		if !g.Until(g.WorkLimit(), func() bool { return victim.Status().Exits > exits }) {
+			return
+		}
+		units := victim.Status().Units
+		if n--; n == 0 || !g.Until(timing.Beyond(g.takeoverLimit()), func() bool { return victim.Status().Units > units }) {
+			return
+		}
+	}
 }
 
-// countFinished returns the number of processes in r that have worked, and have exited successfully.
-func countFinished(r *executor.Result) int {
-	return len(slices.DeleteFunc(lifetimes(r.History), func(l *lifetime) bool { return !l.finished() }))
+// finishers returns the processes that have worked, and have exited successfully.
+func finishers(all []*lifetime) []*lifetime {
+	return slices.DeleteFunc(slices.Clone(all), func(l *lifetime) bool { return !l.finished() })
+}
+
+// countWorkers returns the number of processes in h that have worked.
+func countWorkers(h history.Events) int {
+	workers := map[process]bool{}
+	for _, e := range h {
+		if e.Op == history.OpWork {
+			workers[processAt(h, e.Client, e.At)] = true
+		}
+	}
+	return len(workers)
 }
