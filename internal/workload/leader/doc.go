@@ -29,6 +29,7 @@
 //	rival.go      proves or drops work after the guessed end of a lease
 //	group.go      starts a leader and its standbys, and waits for them
 //	measure.go    the first run, and the profile that is measured from it
+//	parts.go      counts the parts of a job, with a replica that runs alone
 //	work.go       classifies requests, and drops work that had no effect, such as rolled-back writes
 //	lease.go      which requests renew or release the lock
 //	exits.go      whether a replica has failed only because the lock was held

@@ -11,20 +11,16 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// mayHaveParts reports whether the run r would accuse a job, and parts of the job may explain that.
-// measures says whether r is the first run.
-func mayHaveParts(ctx context.Context, r *executor.Result, measures bool) bool {
-	work := r.Params.Profile.Work
-	if work.Once > 0 {
-		return measures && len(finishers(lifetimes(r.History))) > 1
-	}
-	return work.Job && runsOutOfWork(r.History) && workload.Shows(judged(ctx, r), verdict.Stuck)
+// seemsToRepeat reports whether several processes of r have finished a job that is done only once.
+func seemsToRepeat(r *executor.Result) bool {
+	return r.Params.Profile.Work.Once > 0 && len(finishers(lifetimes(r.History))) > 1
 }
 
 // runsOutOfWork reports whether a process has started and exited successfully after the last work in h.
@@ -43,11 +39,12 @@ func runsOutOfWork(h history.Events) bool {
 	return false
 }
 
-// measureParts has playAgain run one replica alone on a new server, until it has worked in more processes
+// measureParts runs one replica of app alone on a new server, until it has worked in more processes
 // than all replicas of r have, or its work ceases. It records the outcome in the profile of r.
-func measureParts(r *executor.Result, playAgain func(func(*group)) (*executor.Result, error)) error {
-	worked := countWorkers(r.History)
-	alone, err := playAgain(func(g *group) { g.runAlone(worked + 1) })
+func measureParts(ctx context.Context, app *subjects.Application, r *executor.Result, backends []backend.Kind) error {
+	s, worked := r.Scenario, countWorkers(r.History)
+	s.Probe = &script.Probe{Script: replica.InTurn, Profile: s.Probe.Profile}
+	alone, err := play(ctx, app, s, backends, func(g *group) { g.runAlone(worked + 1) })
 	if err != nil {
 		return err
 	}
@@ -70,13 +67,13 @@ func measureParts(r *executor.Result, playAgain func(func(*group)) (*executor.Re
 func (g *group) runAlone(n int) {
 	victim := g.Replicas()[script.Victim]
 	g.startLeader(victim)
-	for {
+	for worked := 1; ; worked++ {
 		exits := victim.Status().Exits
-		if !g.Until(g.WorkLimit(), func() bool { return victim.Status().Exits > exits }) {
+		if !g.Until(g.WorkLimit(), func() bool { return victim.Status().Exits > exits }) || worked == n {
 			return
 		}
 		units := victim.Status().Units
-		if n--; n == 0 || !g.Until(timing.Beyond(g.takeoverLimit()), func() bool { return victim.Status().Units > units }) {
+		if !g.Until(timing.Beyond(g.takeoverLimit()), func() bool { return victim.Status().Units > units }) {
 			return
 		}
 	}

@@ -31,17 +31,14 @@ import (
 // profile in the result's Scenario.Probe. That profile lacks the time of a takeover, which only a run
 // with a crash can show.
 func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error) {
-	measures := s.Probe.Profile.Work == history.Work{}
-	steps := (*group).playScript
-	if measures {
-		steps = (*group).firstRun
+	if s.Probe.Profile.Work != (history.Work{}) {
+		return play(ctx, app, s, backends, (*group).playScript)
 	}
-	r, err := play(ctx, app, s, backends, steps)
-	if err != nil || !mayHaveParts(ctx, r, measures) {
-		return r, err
+	r, err := play(ctx, app, s, backends, (*group).firstRun)
+	if err == nil && seemsToRepeat(r) {
+		err = measureParts(ctx, app, r, backends)
 	}
-	s.Probe = &script.Probe{Script: replica.InTurn, Profile: r.Scenario.Probe.Profile}
-	return r, measureParts(r, func(steps func(*group)) (*executor.Result, error) { return play(ctx, app, s, backends, steps) })
+	return r, err
 }
 
 // play is like Play, but its script is the function steps.
