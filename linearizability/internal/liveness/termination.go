@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -142,12 +143,23 @@ func loadExplainsError(p *timeline.Pass, k *index.Call) bool {
 // connection, so it counts only if it was recent.
 func disturbed(p *timeline.Pass, k *index.Call) bool {
 	since := time.Duration(0)
-	if g := p.Index.ByGrant[k.Grant]; g != nil {
+	if g := p.Index.ByGrant[k.Grant]; g != nil && !mayMeetBrokenConnection(p, k) {
 		// k is a call on a grant, such as a release. The client's connection worked when it got that
 		// grant, so ignore the faults that were over before the grant's acquire began.
 		since = g.Acquire.From
 	}
 	return p.FaultDuring(since, k.To) || p.Hindered(k.Client, max(since, k.From-limits.TakeoverWindow(p.Expiry)), k.To)
+}
+
+// mayMeetBrokenConnection reports whether the call k has no definite answer, and an earlier fault may have
+// broken connections of its client. A client with a pool can get a grant through one connection, and
+// much later pick another that it has not used since the fault.
+func mayMeetBrokenConnection(p *timeline.Pass, k *index.Call) bool {
+	answered := k.Result.Phase != history.Info || timeline.ReadError(k.Result.Detail) == timeline.ServerError
+	return !answered && slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+		breaks := f.Impact() == fault.Cuts || f.Target == fault.Store
+		return breaks && f.Hits(k.Client) && f.From < k.To
+	})
 }
 
 // stallExplainsError reports whether a stall may have caused the error of the call k, by making a
