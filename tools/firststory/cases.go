@@ -19,7 +19,8 @@ var casesYAML string
 var programs embed.FS
 
 const (
-	lockProgram = "buggy_redis.py"
+	lockProgram   = "buggy_redis.py"
+	leaderProgram = "leader.py"
 	// correctGroup has the cases without a bug.
 	correctGroup = "correct/"
 )
@@ -28,7 +29,8 @@ const (
 type benchCase struct {
 	Name    string   // begins with its group, such as "lock/"
 	Program string   // a file in programs
-	Mode    string   // the value of BUG for the lock, or the argument of the job queue
+	Mode    string   // the value of BUG for the lock, or the last argument of an application
+	Backend string   // by default, redis
 	Expose  []string // what the lock's adapter exposes; by default, everything but reentry
 	Load    string   // a further argument for the command that submits jobs
 }
@@ -61,7 +63,7 @@ func (c benchCase) hasName(name string) bool { return name == c.Name || name == 
 
 // command returns the arguments of locksim for the case, and the variables to add to its environment.
 func (c benchCase) command(python string) (arguments, env []string) {
-	arguments = []string{"probe", "--backend", "redis"}
+	arguments = []string{"probe", "--backend", cmp.Or(c.Backend, "redis")}
 	if groupOf(c.Name) != correctGroup {
 		arguments = append(arguments, "--fail-fast")
 	}
@@ -70,6 +72,9 @@ func (c benchCase) command(python string) (arguments, env []string) {
 		return append(arguments, "--subject", "exec:"+python+" "+c.Program), []string{"BUG=" + c.Mode, "EXPOSE=" + expose}
 	}
 	program := []string{python, "-IS", c.Program}
+	if c.Program == leaderProgram {
+		return slices.Concat(arguments, []string{"--ttl", "2s", "--work", "^work", "--"}, program, []string{c.Backend, c.Mode}), nil
+	}
 	load := strings.TrimSpace(strings.Join(program, " ") + " load " + c.Load)
 	flags := []string{"--ttl", "3s", "--task", `^begin (\S+)`, "--done", `^end (\S+)`, "--load", load, "--"}
 	return slices.Concat(arguments, flags, program, []string{c.Mode}), nil

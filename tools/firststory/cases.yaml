@@ -43,9 +43,25 @@
 - {name: jobs/no-reconnect, program: jobs.py, mode: no-reconnect}
 - {name: jobs/reap-twice, program: jobs.py, mode: reap-twice}
 
+- {name: redis-leader/exit-releases, program: leader.py, mode: exit-releases, backend: redis}
+- {name: redis-leader/no-deadline, program: leader.py, mode: no-deadline, backend: redis}
+- {name: redis-leader/check-then-set, program: leader.py, mode: check-then-set, backend: redis}
+- {name: redis-leader/blind-renewal, program: leader.py, mode: blind-renewal, backend: redis}
+- {name: redis-leader/lease-from-reply, program: leader.py, mode: lease-from-reply, backend: redis}
+- {name: redis-leader/error-ends-election, program: leader.py, mode: error-ends-election, backend: redis}
+
+- {name: kubernetes-leader/exit-releases, program: leader.py, mode: exit-releases, backend: kubernetes}
+- {name: kubernetes-leader/no-deadline, program: leader.py, mode: no-deadline, backend: kubernetes}
+- {name: kubernetes-leader/check-then-set, program: leader.py, mode: check-then-set, backend: kubernetes}
+- {name: kubernetes-leader/blind-renewal, program: leader.py, mode: blind-renewal, backend: kubernetes}
+- {name: kubernetes-leader/lease-from-reply, program: leader.py, mode: lease-from-reply, backend: kubernetes}
+- {name: kubernetes-leader/error-ends-election, program: leader.py, mode: error-ends-election, backend: kubernetes}
+
 - {name: correct/lock, program: buggy_redis.py}
 - {name: correct/lock-bare, program: buggy_redis.py, expose: [none]}
 - {name: correct/jobs-plain, program: jobs.py, mode: plain}
 - {name: correct/jobs-batch, program: jobs.py, mode: batch}
 - {name: correct/jobs-threads, program: jobs.py, mode: threads}
 - {name: correct/jobs-shards, program: jobs.py, mode: shards, load: shards}
+- {name: correct/redis-leader, program: leader.py, backend: redis}
+- {name: correct/kubernetes-leader, program: leader.py, backend: kubernetes}

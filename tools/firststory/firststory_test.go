@@ -23,7 +23,7 @@ func TestEveryVariantHasACase(t *testing.T) {
 		t.Fatal(err)
 	}
 	variant := regexp.MustCompile(`(?m)^    "([\w-]+)": "`)
-	for _, program := range []string{lockProgram, "jobs.py"} {
+	for _, program := range []string{lockProgram, leaderProgram, "jobs.py"} {
 		source, err := programs.ReadFile("programs/" + program)
 		if err != nil {
 			t.Fatal(err)
@@ -39,7 +39,7 @@ func TestEveryVariantHasACase(t *testing.T) {
 		}
 		slices.Sort(want)
 		slices.Sort(got)
-		if diff := cmp.Diff(want, got); diff != "" {
+		if diff := cmp.Diff(want, slices.Compact(got)); diff != "" {
 			t.Errorf("%s (-variants +cases):\n%s", program, diff)
 		}
 	}

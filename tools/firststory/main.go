@@ -1,15 +1,15 @@
 //go:build linux
 
-// Command firststory measures how soon locksim probe shows a bug. It probes the two programs in programs/, a lock
-// and a job queue, once with each of their planted bugs, and prints the results as Markdown tables:
+// Command firststory measures how soon locksim probe shows a bug. It probes the programs in programs/, a lock, a
+// job queue and a leader, once with each of their planted bugs, and prints the results as Markdown tables:
 //
 //	go run ./tools/firststory -locksim old=/tmp/locksim -locksim new=bin/locksim
 //	go run ./tools/firststory -locksim new=bin/locksim -busy 6 lock/ jobs/peek
 //	go run ./tools/firststory                    measure nothing, and print the saved results
 //
-// The arguments are names of cases in cases.yaml, or groups: lock/ and jobs/ have the bugs, and correct/ has whole
-// runs of the correct variants. Without arguments, all cases are selected. The runs are sequential, and the
-// binaries take turns. They need python3 and redis-server, and the command works only on Linux.
+// The arguments are names of cases in cases.yaml, or groups: lock/, jobs/, redis-leader/ and kubernetes-leader/ have
+// the bugs, and correct/ has whole runs of the correct variants. Without arguments, all cases are selected. The runs
+// are sequential, and the binaries take turns. They need python3 and their servers, and the command works only on Linux.
 //
 // The columns, all in seconds but the last, are:
 //

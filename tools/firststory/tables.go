@@ -64,14 +64,15 @@ func (t table) String() string {
 	}
 	text := line(header) + "| --- |" + strings.Repeat(" ---: |", len(header)-1) + "\n"
 
-	lock := t.inGroup("lock/")
-	jobs := t.inGroup("jobs/")
-	bugs := slices.Concat(lock, jobs)
+	bugs := slices.DeleteFunc(slices.Clone(t.cases), func(name string) bool { return groupOf(name) == correctGroup })
+	var groups []string
 	for _, name := range bugs {
 		text += t.row(name, []string{name}, cells)
+		groups = append(groups, groupOf(name))
 	}
-	text += t.row("**median of lock/**", lock, medians)
-	text += t.row("**median of jobs/**", jobs, medians)
+	for _, group := range slices.Compact(groups) {
+		text += t.row("**median of "+group+"**", t.inGroup(group), medians)
+	}
 	text += t.row("**median of all bugs**", bugs, medians)
 	text += t.row("**bugs found**", bugs, counts)
 	for _, name := range t.inGroup(correctGroup) {
