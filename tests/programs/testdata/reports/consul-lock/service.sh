@@ -1,0 +1,4 @@
+while :; do
+  echo tick
+  sleep 0.5
+done
