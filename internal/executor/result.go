@@ -122,3 +122,14 @@ func (r *Result) Violated() *verdict.Property {
 	}
 	return first
 }
+
+// Clone returns a copy of r that can be checked again, with another profile or further events, without
+// changing r.
+func (r *Result) Clone() *Result {
+	c := *r
+	c.History = slices.Clone(r.History)
+	c.Outcome = new(*r.Outcome)
+	c.Scenario.Probe = new(*r.Scenario.Probe)
+	c.Verdict.Symptoms = slices.Clone(r.Verdict.Symptoms)
+	return &c
+}

@@ -52,7 +52,7 @@ func (e *engine) mayBeListed(g *group) bool {
 func (e *engine) describeUntried(untried, planned int) string {
 	ended := "the budget of " + humanize.Duration(e.Budget) + " ended"
 	switch {
-	case e.state.Planned == 0:
+	case !e.started:
 		return ended + " during the measurement, before the probes were planned"
 	case untried == 0:
 		return ended + " before every probe was decided and every finding confirmed"

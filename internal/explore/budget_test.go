@@ -50,7 +50,7 @@ func (q timedQueue) Explore(ctx context.Context, e *workload.Exploration) error 
 
 func TestBudget(t *testing.T) {
 	measures := func(ctx context.Context, e *workload.Exploration) error {
-		_, err := e.Measure(ctx, queueProbes()[3:], 0)
+		_, err := e.Measure(workload.Assignment{Probe: queueProbes()[3]})(ctx)
 		return err
 	}
 	buggy := fakeQueue{runs: map[int][]string{0: {runsTwice}}}

@@ -2,6 +2,7 @@ package explore
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 
@@ -10,11 +11,11 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// A catalog is the plan: it lists the probes of a run, and orders them.
+// A catalog lists the probes of a run, and orders those of the plan.
 type catalog struct {
-	// entries are the probes, in the order in which they were planned.
+	// entries are the probes. Those of the plan are in the order in which they were planned.
 	entries []*entry
-	// planned has the same elements as entries, in the type that the workload sees.
+	// planned has the entries of the plan, in the type that the workload sees.
 	planned []workload.Planned
 	// named has the entries by the names of their probes.
 	named map[string]*entry
@@ -22,10 +23,38 @@ type catalog struct {
 	faults numbering
 	// sites numbers the steps or scripts within each class of probes; see insert.
 	sites map[string]numbering
+	// breadth finds the plain probes of an application.
+	breadth workload.Breadth
 }
 
 func newCatalog() catalog {
-	return catalog{named: map[string]*entry{}, faults: numbering{}, sites: map[string]numbering{}}
+	return catalog{named: map[string]*entry{}, faults: numbering{}, sites: map[string]numbering{}, breadth: workload.Breadth{}}
+}
+
+// empty empties the plan. The entries stay, with their runs.
+func (c *catalog) empty() {
+	entries := c.entries
+	*c = newCatalog()
+	for _, x := range entries {
+		c.keep(x)
+	}
+}
+
+// keep lists x outside the plan. It counts as less simple than any planned probe, so it never names a
+// finding that a planned probe shows too.
+func (c *catalog) keep(x *entry) {
+	x.planned, x.optional, x.skipped = false, true, false
+	x.size = []int{math.MaxInt, len(c.entries)}
+	c.entries = append(c.entries, x)
+	c.named[x.probe.Name()] = x
+}
+
+// entryOf returns the entry with the name of p. If there is none, it makes one outside the plan.
+func (c *catalog) entryOf(p script.Probe, l workload.Lane) *entry {
+	if c.named[p.Name()] == nil {
+		c.keep(&entry{probe: p, calls: p.Calls(), lane: l})
+	}
+	return c.named[p.Name()]
 }
 
 // A numbering numbers names from 0, in the order of their first use.
@@ -39,25 +68,28 @@ func (n numbering) of(name string) int {
 	return n[name]
 }
 
-// insert lists the probe p, unless it is listed already, and returns its entry. Simpler faults and
+// insert plans the probe p, unless it is planned already, and returns its entry. Simpler faults and
 // shorter scripts must be inserted first. kind is that of the probe's workload.
 //
-// The probes that are likely to show a bug come first in the queue; see workload.Yield. Among the
-// others, the probes with the same fault and reaction in the same kind of call form a class, and so
+// The plain probes of an application come first in the queue (see workload.Breadth), and so do the
+// probes of a library that are likely to show a bug. The yield orders the rest; see workload.Yield. Among
+// equals, the probes with the same fault and reaction in the same kind of call form a class, and so
 // do the generated scripts with the same features. The classes take turns: the first probe of every
 // class comes before the second of any. So many different faults are tried early.
 //
 // The size of a probe decides the IDs of findings, which users keep in baselines. So it must not depend
 // on the yield, which changes as more bugs are recorded.
 func (c *catalog) insert(kind history.Kind, p script.Probe, l workload.Lane) *entry {
-	if x := c.named[p.Name()]; x != nil {
+	x := c.entryOf(p, l)
+	if x.planned {
 		return x
 	}
-	x := &entry{probe: p, calls: p.Calls(), lane: l}
-	index := len(c.entries)
-	c.entries = append(c.entries, x)
+	x.probe, x.lane, x.planned, x.optional = p, l, true, false
+	index := len(c.planned)
+	if c.entries[len(c.entries)-1] != x {
+		c.entries = append(slices.DeleteFunc(c.entries, func(o *entry) bool { return o == x }), x)
+	}
 	c.planned = append(c.planned, x)
-	c.named[p.Name()] = x
 
 	class := cmp.Or(p.FaultName(), p.Script) + "/" + string(p.Reaction) + " in " + string(p.FindStep().Call)
 	site := p.Point.Step
@@ -82,8 +114,11 @@ func (c *catalog) insert(kind history.Kind, p script.Probe, l workload.Lane) *en
 		index,
 	}
 	yield, likely := workload.Yield(kind, p)
-	x.order = append([]int{yield}, turn...)
-	x.likely = likely
+	x.order = append([]int{0, yield}, turn...)
+	x.first = likely
+	if kind == history.KindLeader || kind == history.KindTasks {
+		x.order[0], x.first = c.breadth.Rank(p)
+	}
 	x.turn = turn
 	// A follow-up is less simple than any other probe. Next come the slow probes, and then those with a
 	// fault.
@@ -101,7 +136,7 @@ func (c *catalog) Plan() []workload.Planned { return c.planned }
 
 // Find implements workload.Explorer.
 func (c *catalog) Find(name string) workload.Planned {
-	if x := c.named[name]; x != nil {
+	if x := c.named[name]; x != nil && x.planned {
 		return x
 	}
 	return nil

@@ -73,7 +73,7 @@ func (e *engine) playAll(t *testing.T, results map[string]outcome, selected ...s
 		}
 		e.named[name].optional = false
 	}
-	e.Start()
+	e.queuePlan()
 	for len(e.queue.waiting) > 0 {
 		j := e.queue.waiting[0]
 		e.queue.waiting = e.queue.waiting[1:]
@@ -230,10 +230,32 @@ func TestDelayDoesNotJoinAWrongClockToAFaultlessBug(t *testing.T) {
 		r := e.resultOf(p, verdict.Symptom{Kind: verdict.TwoHolders, At: after})
 		r.Params.TTL = time.Second
 		r.History = append(r.History, history.Event{Op: history.OpAcquire, Phase: history.OK})
-		e.Adopt(r)
+		e.addResult(r)
 	}
 	if got := stories(e.summarize()); len(got) != 2 || !strings.Contains(got[0], "clock") {
 		t.Errorf("found %q", got)
+	}
+}
+
+func TestPlainFaultsRunFirst(t *testing.T) {
+	for kind, order := range map[history.Kind][]string{
+		history.KindLeader: {
+			"together", "standby/0/terminate", "leader/0/latency", "standby/0/clock-jump", "standby/0/clock-jump/slow-leader", "leader/1/crash",
+		},
+		history.KindTasks: {"work/0/terminate", "ack/1/delay-request/brief", "ack/1/clock-ahead", "claim/2/reset-reply", "work/0/crash/long"},
+	} {
+		e, _ := applicationEngine(kind)
+		for _, x := range e.entries {
+			x.optional = false
+		}
+		e.queuePlan()
+		var got []string
+		for _, j := range e.queue.waiting {
+			got = append(got, j.Probe.Name())
+		}
+		if got = filter(got, func(name string) bool { return slices.Contains(order, name) }); !slices.Equal(got, order) {
+			t.Errorf("%s: the order is %q, want %q", kind, got, order)
+		}
 	}
 }
 
@@ -242,9 +264,10 @@ func TestInterruptWithdrawsNothing(t *testing.T) {
 	r := e.runOf(e.named["leader/0/crash"], symptoms(verdict.Stuck))
 	r.Params.Kind = history.KindLeader
 	r.Params.Profile.Work.Every = 1
-	e.addPreview(report{result: r}, 0)
+	r.Params.Contract.Lease = history.Renewed
+	e.named["leader/0/crash"].optional = false
+	e.addEarly(r)
 	e.interrupted = true
-	e.adoptRemainingSamples()
 	s := e.summarize()
 	if len(v.found) != 1 || len(s.Findings) != 1 || !s.Findings[0].Unconfirmed {
 		t.Errorf("shown %d, findings %+v", len(v.found), s.Findings)
@@ -312,7 +335,7 @@ func TestFailureInAStallBlamesNoFault(t *testing.T) {
 	stalled := e.runOf(crash, late)
 	stalled.Params.TTL, stalled.Params.Stalls = time.Second, []history.Stall{{From: 0, To: time.Second}}
 	for _, r := range []*executor.Result{stalled, e.runOf(crash, outcome{}), e.runOf(crash, outcome{})} {
-		e.Adopt(r)
+		e.addResult(r)
 		if s := e.summarize(); len(s.Findings) != 1 || strings.Contains(s.Findings[0].Title, "crash") {
 			t.Errorf("after %d runs, it is reported as %q", len(crash.runs), s.Findings[0].Title)
 		}
@@ -327,9 +350,9 @@ func TestFailureInAStallBlamesNoFault(t *testing.T) {
 func (e *engine) adoptRare(name string, s outcome, stall time.Duration) {
 	r := e.runOf(e.named[name], s)
 	r.Params.TTL, r.Params.Stalls = time.Second, []history.Stall{{From: 0, To: stall}}
-	e.Adopt(r)
+	e.addResult(r)
 	for range maxDecided - 1 {
-		e.Adopt(e.runOf(e.named[name], outcome{}))
+		e.addResult(e.runOf(e.named[name], outcome{}))
 	}
 }
 
@@ -359,16 +382,16 @@ func TestFailureInAStallIsNoPartOfAWrongClock(t *testing.T) {
 func TestNoFaultIsBlamedWhileARunWithoutOneIsInDoubt(t *testing.T) {
 	e, _ := applicationEngine(history.KindLeader)
 	late := symptoms(verdict.LateWork)
-	e.Adopt(e.runOf(e.named["leader/0/jitter"], late))
+	e.addResult(e.runOf(e.named["leader/0/jitter"], late))
 	together := e.named[replica.Together]
 	doubtful := e.runOf(together, late)
 	doubtful.Verdict.Symptoms[0].Undecided = true
 	doubtful.Outcome.Status = executor.ProbeUnknown
-	e.Adopt(doubtful)
+	e.addResult(doubtful)
 	if got := e.summarize().Findings[0].Title; strings.Contains(got, "Jitter") {
 		t.Errorf("in doubt, the title is %q", got)
 	}
-	e.Adopt(e.runOf(together, outcome{}))
+	e.addResult(e.runOf(together, outcome{}))
 	if got := e.summarize().Findings[0].Title; !strings.Contains(got, "Jitter") {
 		t.Errorf("after a clean run, the title is %q", got)
 	}

@@ -10,7 +10,7 @@
 //
 // These terms are used throughout:
 //
-//   - An entry is a planned probe, and a run is one result of playing it. A job is a run that is
+//   - An entry is a probe, and a run is one result of playing it. A job is a run that is
 //     waiting or in progress.
 //   - A failure is one symptom (see package workload) of one probe. The workload gives each failure a
 //     name, its mechanism.
@@ -22,5 +22,6 @@
 // Begin reading at [Run], and at the type engine. schedule.go and entry.go decide which probes run
 // and how often, queue.go and package limiter when they start, failure.go when a symptom counts,
 // and shrink.go and findings.go what is reported. meter.go and pace.go tell how far a run has got.
-// preview.go and show.go let the user see a finding early.
+// early.go weighs the runs that start while the subject is being measured, and show.go lets the user
+// see a finding before the end.
 package explore

@@ -55,7 +55,7 @@ type Config struct {
 	FailFast bool
 	// Found, if set, is called with each violation that is not accepted, on the goroutine of Run. The
 	// first with each kind of symptom is passed at first sight, and may be unconfirmed. It has no ID if
-	// the subject is still being measured. Any other is passed once it has been confirmed and shrunk.
+	// a library is still being measured. Any other is passed once it has been confirmed and shrunk.
 	// Notify is told when such a finding is confirmed, gets another ID or is withdrawn.
 	Found func(finding.Finding)
 	// Progress, if set, is called at each step of the measurement and after each probe, on the
@@ -73,7 +73,9 @@ type Config struct {
 type Progress struct {
 	// Measuring says what is being measured. It applies only while Planned is 0.
 	Measuring string
-	// Done is the number of selected probes that have had a run.
+	// Early is the number of probes that have had a run during the measurement.
+	Early int
+	// Done is the number of selected probes that have had a whole run.
 	Done int
 	// Planned is the number of selected probes so far. It is 0 while the lock is being measured.
 	Planned int
@@ -132,12 +134,11 @@ type tally struct {
 	// ended counts the runs that have ended. The count serves as a clock, which tells whether one run
 	// began after another had ended; see run.began.
 	ended int
-	// samples are the runs that were played outside the plan, for example to measure the subject. A
-	// run leaves this list when it is adopted into the plan; see outside.go.
-	samples []sample
-	// previews counts the previews that were queued.
-	previews int
-	// started is set once the plan has started, and the profile is therefore complete.
+	// guess stands in for the profile until that is measured.
+	guess workload.Guess
+	// replanned is set if the early runs have not been weighed since the plan or the profile changed.
+	replanned bool
+	// started is set once the plan is complete. The runs that start before then are early; see early.go.
 	started bool
 	// failures are the failures of all probes, in the order in which they showed.
 	failures []*failure
@@ -205,38 +206,43 @@ func (e *engine) addRun(x *entry, r run) {
 
 // newRun counts r as ended, and returns it as a run. began is the value of e.ended when r began.
 func (e *engine) newRun(r *executor.Result, began int) run {
+	if r.Outcome.Stray != "" {
+		e.NoteFirst("the adapter's standard output has lines that are no messages, such as: ", r.Outcome.Stray)
+	}
 	e.ended++
 	return run{Result: r, began: began, ended: e.ended, overloaded: e.queue.overloaded}
 }
 
 func (e *engine) Forget(p workload.Planned) {
 	x := p.(*entry)
+	x.early = nil
+	e.dropRuns(x)
+}
+
+// dropRuns removes the runs of x and their failures.
+func (e *engine) dropRuns(x *entry) {
+	if len(x.failures) > 0 {
+		e.failures = filter(e.failures, func(f *failure) bool { return f.entry != x })
+		e.outdated = true
+	}
 	x.runs = nil
 	x.failures = nil
-	e.failures = filter(e.failures, func(f *failure) bool { return f.entry != x })
-	e.outdated = true
 }
 
-func (e *engine) Reset() (accusing []*executor.Result) {
-	e.queue.clear()
-	e.catalog = newCatalog()
-	clear(e.Unsupported)
-	e.player.StopIdle()
-	e.samples = filter(e.samples, func(s sample) bool { return workload.Accuses(s.Result) })
-	for _, s := range e.samples {
-		if s.err == nil && !s.preview {
-			accusing = append(accusing, s.Result)
-		}
-	}
-	return accusing
-}
-
-// scenarioOf returns the scenario in which p is played with the present profile.
+// scenarioOf returns the scenario in which p is played.
 func (e *engine) scenarioOf(p script.Probe) scenario.Scenario {
-	p.Profile = e.Profile
 	s := e.scenario
 	s.Probe = &p
 	return s
+}
+
+// withProfile returns p with the measured profile, or else with the guess at it.
+func (e *engine) withProfile(p script.Probe) script.Probe {
+	p.Profile = e.guess.Profile
+	if e.Measured {
+		p.Profile = e.Profile
+	}
+	return p
 }
 
 func (e *engine) simulated() bool { return scenario.Simulated(e.scenario.Backend) }
@@ -267,10 +273,22 @@ func (e *engine) AdviseShorterLease(lease time.Duration) {
 // progress calls Config.Progress, if that is set.
 func (e *engine) progress() {
 	if e.Config.Progress != nil {
+		e.countProbes()
 		e.state.more = e.MoreProbes
 		e.state.pace = e.currentPace()
 		e.Config.Progress(e.state)
 	}
+}
+
+// countProbes updates the numbers of probes in the progress.
+func (e *engine) countProbes() {
+	if !e.started {
+		e.state.Early = len(filter(e.entries, func(x *entry) bool { return x.tries > 0 }))
+		return
+	}
+	selected := e.selected()
+	e.state.Planned = len(selected)
+	e.state.Done = len(filter(selected, (*entry).Ran))
 }
 
 func (e *engine) Measuring(what string) {
@@ -292,22 +310,13 @@ func (e *engine) playFunc(s scenario.Scenario, a workload.Assignment) func(conte
 	}
 }
 
-// newJob returns a job that plays a with the present profile, and passes its results to done.
-func (e *engine) newJob(a workload.Assignment, done func(*executor.Result, error) error) *job {
-	return e.newJobOf(e.scenarioOf(a.Probe), a, done)
+// newJob returns a job that plays a, with the profile that its probe carries.
+func (e *engine) newJob(a workload.Assignment) *job {
+	return &job{Assignment: a, began: e.ended, request: e.player.request(a), play: e.playFunc(e.scenarioOf(a.Probe), a)}
 }
 
-// newJobOf is like newJob, but the job plays the scenario s, whose probe may have any profile.
-func (e *engine) newJobOf(s scenario.Scenario, a workload.Assignment, done func(*executor.Result, error) error) *job {
-	return &job{
-		Assignment: a,
-		request:    e.player.request(a),
-		play:       e.playFunc(s, a),
-		done: func(r *executor.Result, err error) error {
-			if r != nil && r.Outcome.Stray != "" {
-				e.NoteFirst("the adapter's standard output has lines that are no messages, such as: ", r.Outcome.Stray)
-			}
-			return done(r, err)
-		},
-	}
+// begin records that j is starting.
+func (e *engine) begin(j *job) {
+	j.began = e.ended
+	j.started = time.Now()
 }

@@ -20,7 +20,7 @@ const (
 	maxUndecided = 4
 )
 
-// An entry is a planned probe, with its runs so far. It implements workload.Planned, where its
+// An entry is a probe, with its runs so far. It implements workload.Planned, where its
 // exported methods are documented.
 type entry struct {
 	probe script.Probe
@@ -28,12 +28,15 @@ type entry struct {
 	// with an application.
 	calls script.Sequence
 	lane  workload.Lane
+	// planned is set if the probe is in the present plan. Any other entry is optional, and is left from an
+	// earlier plan or from the measurement.
+	planned bool
 	// order is the probe's place within its part of the queue, for slices.Compare.
 	order []int
 	// turn is the part of order that does not depend on the yield; see catalog.insert.
 	turn []int
-	// likely is set if probes like this one have shown bugs before; see workload.Yield.
-	likely bool
+	// first is set if the probe runs before most others; see catalog.insert.
+	first bool
 	// size is the probe's place among all probes from the simplest on, for slices.Compare.
 	size []int
 	// optional is set if Config.Only does not select the probe. It may still run, to measure the lock
@@ -45,9 +48,12 @@ type entry struct {
 	skipped bool
 	// job is the probe's waiting or running job, or nil.
 	job *job
-	// began is the value of tally.ended when the latest job started.
-	began int
-	runs  []run
+	// runs has the whole runs, and those short ones that accuse the subject.
+	runs []run
+	// early has the early runs as they were played, unless they are known to be whole; see engine.weigh.
+	early []run
+	// tries counts the early runs that were not samples.
+	tries int
 	// failures has one element for each distinct symptom of the runs.
 	failures []*failure
 	// suspect, if set, is a run that ended in an error for which the lock may be to blame. A later clean
@@ -57,7 +63,15 @@ type entry struct {
 
 func (x *entry) Probe() script.Probe { return x.probe }
 
-func (x *entry) Ran() bool { return len(x.runs) > 0 }
+func (x *entry) Ran() bool { return slices.ContainsFunc(x.runs, run.whole) }
+
+// plays reports whether r is a run of the probe as it is planned. An earlier plan may have had another
+// fault under the same name, for example at another request.
+func (x *entry) plays(r *executor.Result) bool {
+	p := *r.Scenario.Probe
+	p.Profile = x.probe.Profile
+	return x.planned && p == x.probe
+}
 
 func (x *entry) Decided() bool { return slices.ContainsFunc(x.runs, run.decided) }
 
@@ -79,16 +93,23 @@ type run struct {
 	// overloaded is set if the host was overloaded during the run. The overload alone may cause
 	// timeouts, so such a run does not count as the recurrence of a symptom that depends on timing.
 	overloaded bool
-	// assumed is set if the verdict rests on a profile that was assumed, and not measured. A symptom of such
-	// a run counts only once another run has shown it too.
-	assumed bool
+	// early is set if the run began before the plan was complete, and may yet be weighed again; see early.go.
+	early bool
+	// sample is set if the run was part of the measurement.
+	sample bool
+	// short is set if the run may have waited too little, and so does not show that its probe passes.
+	short bool
+	// guessed has the symptoms of a short run that rest on a guess. They confirm nothing.
+	guessed []verdict.Symptom
 }
+
+func (r run) whole() bool { return !r.short }
 
 func isUndecided(s verdict.Symptom) bool { return s.Undecided }
 
-// counts reports whether the run reached its fault, and has a verdict.
+// counts reports whether the run is whole, has reached its fault, and has a verdict.
 func (r run) counts() bool {
-	return r.Outcome.Status != executor.ProbeUnknown && r.Outcome.Status != executor.ProbeNotReached
+	return r.whole() && r.Outcome.Status != executor.ProbeUnknown && r.Outcome.Status != executor.ProbeNotReached
 }
 
 // decided reports whether the run counts, and has no symptom that a stall may have caused.
@@ -96,9 +117,9 @@ func (r run) decided() bool {
 	return r.counts() && !slices.ContainsFunc(r.Verdict.Symptoms, isUndecided)
 }
 
-// countUndecided returns the number of runs that decided nothing.
+// countUndecided returns the number of whole runs that decided nothing.
 func countUndecided(runs []run) int {
-	return len(filter(runs, func(r run) bool { return !r.decided() }))
+	return len(filter(runs, func(r run) bool { return r.whole() && !r.decided() }))
 }
 
 // doubt returns the detail of a symptom of r that would be a violation if it were decided. ok is false
@@ -127,7 +148,7 @@ func (x *entry) add(r run) []*failure {
 			i = len(x.failures)
 			x.failures = append(x.failures, newFailure(x, r.Result, s))
 		}
-		x.failures[i].sightings = append(x.failures[i].sightings, sighting{run: r, timing: s.Timing || r.assumed})
+		x.failures[i].sightings = append(x.failures[i].sightings, sighting{run: r, timing: s.Timing, guessed: r.isGuessed(s)})
 	}
 	x.runs = append(x.runs, r)
 	return x.failures[known:]
@@ -145,7 +166,7 @@ func (x *entry) precedes(other *entry) bool {
 // fault.
 func (x *entry) generated() bool { return !x.probe.HasFault() && x.probe.Script == x.calls.String() }
 
-func (x *entry) Pending() bool { return x.job != nil && len(x.runs) == 0 }
+func (x *entry) Pending() bool { return x.job != nil && !x.Ran() }
 
 // hasEvidence reports whether a run has shown anything that may count against the lock.
 func (x *entry) hasEvidence() bool {
@@ -160,7 +181,7 @@ func (x *entry) undecided() bool {
 	// A fault that did not fire gets one more try, because requests vary between runs. A second
 	// fault gets none, because the requests after a first fault vary too much.
 	if _, doubtful := x.doubt(); doubtful == nil && x.runs[len(x.runs)-1].Outcome.Status == executor.ProbeNotReached {
-		return len(x.runs) == 1 && !x.probe.HasSecond()
+		return countUndecided(x.runs) == 1 && !x.probe.HasSecond()
 	}
 	return countUndecided(x.runs) < maxUndecided
 }

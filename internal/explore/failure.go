@@ -41,9 +41,10 @@ type failure struct {
 // A sighting is a run that showed a failure.
 type sighting struct {
 	run
-	// timing is set if a stall that went unrecorded could have caused the symptom in this run, or a
-	// wrongly assumed profile could.
+	// timing is set if a stall that went unrecorded could have caused the symptom in this run.
 	timing bool
+	// guessed is set if a wrong guess at the profile could have caused it.
+	guessed bool
 }
 
 // newFailure returns the failure for the symptom s of r, which is about to become the next run of x. The
@@ -105,7 +106,7 @@ func (e *engine) confirm(groups []*group) {
 
 // confirmsItself reports whether a stall cannot explain one of the sightings of f, or f has recurred.
 func (f *failure) confirmsItself() bool {
-	return slices.ContainsFunc(f.sightings, func(s sighting) bool { return !s.timing }) || recurs(f.sightings)
+	return slices.ContainsFunc(f.sightings, func(s sighting) bool { return !s.timing && !s.guessed }) || recurs(f.sightings)
 }
 
 // probesPerSighting is the most probes for each one that shows a symptom, if sightings in different
@@ -133,19 +134,19 @@ func (e *engine) addUp(failures []*failure, among func(*entry) bool) bool {
 
 // recurs reports whether one of the sightings began after another had ended. Runs that were in
 // progress at the same time count as one, because a single stall of the host hits them all. The
-// later sighting does not count if it depends on timing and the host was overloaded, or if its
-// profile was only assumed.
+// later sighting does not count if it depends on timing and the host was overloaded, or if it
+// rests on a guess.
 func recurs(all []sighting) bool {
 	first := slices.MinFunc(all, func(a, b sighting) int { return a.ended - b.ended })
 	return slices.ContainsFunc(all, func(s sighting) bool {
-		return s.began >= first.ended && !(s.timing && s.overloaded) && !s.assumed
+		return s.began >= first.ended && !(s.timing && s.overloaded) && !s.guessed
 	})
 }
 
-// usedUp reports whether the probe of f has been repeated as often as allowed. A repetition during an
-// overload is not counted, because it could not have confirmed a timeout.
+// usedUp reports whether the probe of f has been repeated as often as allowed. A run during an
+// overload is not counted, because it could not have confirmed a timeout. Nor is one beside the first.
 func (f *failure) usedUp() bool {
-	repetitions := filter(f.runs()[1:], func(r run) bool { return r.decided() && !r.overloaded })
+	repetitions := filter(f.runs()[1:], func(r run) bool { return r.decided() && !r.overloaded && r.began >= f.sightings[0].ended })
 	return countUndecided(f.runs()) >= maxUndecided || 1+len(repetitions) >= maxDecided
 }
 
@@ -153,7 +154,12 @@ func (f *failure) usedUp() bool {
 // on f; see regroup. A violation is repeated to tell the user how often it happens. A symptom that
 // depends on timing is repeated to confirm it.
 func (f *failure) needsRepetition() bool {
-	return (f.symptom.Violates() || f.symptom.Timing) && !recurs(f.sightings) && !f.usedUp()
+	return (f.symptom.Violates() || f.symptom.Timing) && !f.guessed() && !recurs(f.sightings) && !f.usedUp()
+}
+
+// guessed reports whether every sighting of f rests on a guess.
+func (f *failure) guessed() bool {
+	return !slices.ContainsFunc(f.sightings, func(s sighting) bool { return !s.guessed })
 }
 
 // rare reports whether f has not recurred, although its probe was repeated as often as allowed.
@@ -182,4 +188,11 @@ func Needs(earlier []string) string {
 	}
 	return fmt.Sprintf("; it did not recur in new processes, and may need the %d earlier probes of its process, lastly %v",
 		len(earlier), earlier[max(0, len(earlier)-named):])
+}
+
+// isLiveness reports whether the symptom s of r says that something which should happen did not.
+func isLiveness(r *executor.Result, s verdict.Symptom) bool {
+	return slices.ContainsFunc(r.Verdict.Properties, func(p verdict.Property) bool {
+		return p.Name == s.Property && p.Class == verdict.Liveness
+	})
 }

@@ -230,7 +230,7 @@ func TestViolationOfASampleSurvivesTheEndOfTheMeasurement(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		q := fakeQueue{runs: map[int][]string{0: {runsTwice}}}
 		q.measure = func(ctx context.Context, e *workload.Exploration) error {
-			_, err := e.Measure(ctx, queueProbes()[:1], 0)
+			_, err := e.Measure(workload.Assignment{Probe: queueProbes()[0]})(ctx)
 			return errors.Join(err, end(interrupt))
 		}
 		s, err := explore.RunWorkload(ctx, q, subjects.Subject{}, scenario.Scenario{}, explore.Config{Only: []string{"pause"}})
@@ -268,7 +268,7 @@ func TestInterruptKeepsTheHarmOfASample(t *testing.T) {
 		return ctx.Err()
 	}
 	q.measure = func(ctx context.Context, e *workload.Exploration) error {
-		_, err := e.Measure(ctx, queueProbes()[:1], 0)
+		_, err := e.Measure(workload.Assignment{Probe: queueProbes()[0]})(ctx)
 		return err
 	}
 	if s := q.explore(ctx, t, "nats", explore.Config{}); !accusesOfRunningTwice(s) {
@@ -288,10 +288,9 @@ func TestSampleThatDiesAfterHarmIsASuspect(t *testing.T) {
 			return nil
 		}
 		q.measure = func(ctx context.Context, e *workload.Exploration) error {
-			_, err := e.Measure(ctx, queueProbes()[:1], 0)
+			_, err := e.Measure(workload.Assignment{Probe: queueProbes()[0]})(ctx)
 			measuring = false
 			if goesOn {
-				e.Reset()
 				return nil
 			}
 			return err

@@ -171,6 +171,10 @@ func (e *engine) id(f *failure) string {
 	return id + ":" + strings.NewReplacer(" ", "_", "#", "_", ":", "_").Replace(strings.Join(distinct(e.Calls[i].Ops), ","))
 }
 
+// hasID reports whether the ID of g can be told yet. That of a library names the requests of a call,
+// which are measured last.
+func (e *engine) hasID(g *group) bool { return e.started || g.run().Params.HasReplicas() }
+
 // describeGroup returns the finding of g.
 func (e *engine) describeGroup(g *group) finding.Finding {
 	f := describeSymptom(g.run(), g.symptom)
@@ -269,12 +273,10 @@ func (e *engine) summarize() *Summary {
 	if e.subject.Source == e.subject.Name {
 		s.Library = cmp.Or(e.subject.Summary, e.subject.Name) // a program describes itself
 	}
-	if e.interrupted || e.outOfBudget {
-		e.keepShown()
-	}
 	unrun := 0
 	for _, x := range e.selected() {
 		switch r := x.Result(); {
+		case r == nil && !e.started:
 		case r == nil:
 			unrun++
 		case r.Outcome.Status == executor.ProbeNotReached && r.Outcome.Declined != "":
@@ -305,6 +307,9 @@ func (e *engine) summarize() *Summary {
 
 	// Complete the facts, and copy them.
 	e.noteSeen()
+	if short := filter(e.selected(), func(x *entry) bool { return x.tries > 0 && x.Result() == nil }); len(short) > 0 {
+		e.Note(humanize.Counted(len(short), "further probe") + " ran only with guessed waits, and showed nothing certain")
+	}
 	if e.interrupted || e.outOfBudget || len(e.Only) > 0 || e.Incomplete != "" {
 		e.Coverage.Partial = true
 	}

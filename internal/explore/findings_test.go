@@ -22,6 +22,7 @@ func testEngine() *engine {
 
 // resultOf returns a run of p with the given symptoms.
 func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor.Result {
+	p.Profile = e.Profile
 	r := &executor.Result{Scenario: e.scenarioOf(p), Outcome: &executor.Outcome{Status: executor.ProbeOK}}
 	r.Verdict.Symptoms = symptoms
 	r.Verdict.Properties = []verdict.Property{{Name: verdict.Termination, Class: verdict.Liveness}}
@@ -38,8 +39,25 @@ func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor
 	return r
 }
 
+// addResult plans the probe of r, and gives it r as a whole run.
+func (e *engine) addResult(r *executor.Result) {
+	e.addRun(e.add(*r.Scenario.Probe), e.newRun(r, e.ended))
+}
+
+// addEarly plans the probe of r, gives it r as an early run, and reviews the findings.
+func (e *engine) addEarly(r *executor.Result) {
+	e.recordEarly(e.add(*r.Scenario.Probe), new(job), report{result: r})
+	_ = e.review() // fails only with FailFast
+}
+
+// queuePlan completes the plan, and queues its probes.
+func (e *engine) queuePlan() {
+	e.start()
+	e.queueDue()
+}
+
 func (e *engine) addFailure(p script.Probe, symptoms ...verdict.Symptom) *entry {
-	e.Adopt(e.resultOf(p, symptoms...))
+	e.addResult(e.resultOf(p, symptoms...))
 	return e.add(p)
 }
 
@@ -69,6 +87,7 @@ func TestFindingThatShrinksAfterItWasShownSaysSo(t *testing.T) {
 	short, long := e.add(script.Probe{Script: "A.acquire+pass"}), e.add(script.Probe{Script: "A.acquire+B.wait"})
 	e.addFailure(long.probe, stuck)
 	e.addFailure(long.probe, stuck)
+	e.start()
 	err := e.review()
 	e.addFailure(short.probe, stuck)
 	s := e.summarize()
@@ -85,7 +104,7 @@ func TestFaultIsNotBlamedForACanceledWait(t *testing.T) {
 		e.addFailure(script.Probe{Script: "A.acquire+B.wait+B.cancel"}, stuck)
 		r := e.resultOf(script.Probe{Script: "A.acquire+pass", Fault: fault.Fault{Effect: fault.ClockOffset}}, stuck)
 		r.History = append(r.History, history.Event{Op: op, At: 1})
-		e.Adopt(r)
+		e.addResult(r)
 		if s := e.summarize(); len(s.Findings) != want {
 			t.Errorf("after a %s: findings %+v", op, s.Findings)
 		}
@@ -118,6 +137,7 @@ func TestViolationUnderAServerFaultIsConfirmed(t *testing.T) {
 	e := testEngine()
 	p := script.Probe{Script: script.Hold, Point: script.Point{Step: script.StepHold}, Fault: fault.Fault{Effect: fault.StoreClock, Target: fault.Store}}
 	x := e.addFailure(p, verdict.Symptom{Kind: verdict.NeverTold, Timing: true}, verdict.Symptom{Kind: verdict.TwoHolders, Grade: verdict.GradeLimitation})
+	e.start()
 	if err := e.review(); err != nil || x.job == nil {
 		t.Errorf("the probe is not repeated: %v", err)
 	}
@@ -199,7 +219,7 @@ func TestFaultThatProtocolLacksIsNotTested(t *testing.T) {
 	for i, declined := range []string{"error-reply at COMMIT", "error-reply at COMMIT", ""} {
 		r := e.resultOf(script.Probe{Script: "A.acquire", Point: script.Point{Step: "acquire", Index: i + 1}, Fault: fault.Fault{Effect: fault.ErrorReply}})
 		r.Outcome.Status, r.Outcome.Declined = executor.ProbeNotReached, declined
-		e.Adopt(r)
+		e.addResult(r)
 		e.add(*r.Scenario.Probe).optional = false
 	}
 	s := e.summarize()

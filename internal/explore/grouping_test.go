@@ -72,7 +72,7 @@ func drawEntries(t *rapid.T) []*entry {
 		r := e.resultOf(p, symptoms...)
 		r.Outcome.Steps = []executor.StepSpan{{Step: rapid.SampledFrom([]string{"hold", script.StepLateRelease, script.StepReuse}).Draw(t, "step")}}
 		r.History = history.Events{{Op: history.OpRelease}}
-		e.Adopt(r)
+		e.addResult(r)
 	}
 	return e.entries
 }
@@ -81,7 +81,7 @@ func summaryOf(entries []*entry, accepted []string) *Summary {
 	e := testEngine()
 	e.Accepted = accepted
 	for _, x := range entries {
-		e.Adopt(x.Result())
+		e.addResult(x.Result())
 	}
 	return e.summarize()
 }
@@ -124,7 +124,7 @@ func TestBareIDAcceptsExactlyItsFinding(t *testing.T) {
 			e := testEngine()
 			e.AcceptedFindings = []string{known.ID}
 			for _, x := range entries {
-				e.Adopt(x.Result())
+				e.addResult(x.Result())
 			}
 			failing := filter(e.summarize().Findings, finding.Finding.Fails)
 			want := filter(plain, func(f finding.Finding) bool { return f.Fails() && f.ID != known.ID })
@@ -220,7 +220,7 @@ func TestFaultIsNotBlamedForWhatAlsoHappensWithoutIt(t *testing.T) {
 			if i == 2 {
 				r.History[0].At = 3
 			}
-			e.Adopt(r)
+			e.addResult(r)
 		}
 		s := e.summarize()
 		if len(s.Findings) != 1 || !strings.Contains(s.Findings[0].ID, "/no-fault/") || len(s.Findings[0].Also) != 2 {
@@ -239,7 +239,7 @@ func TestConsequencesOfAShortLeaseAreOneFinding(t *testing.T) {
 		adopt := func(name string, symptoms ...verdict.Symptom) {
 			r := e.resultOf(script.Probe{Script: name}, symptoms...)
 			r.History = history.Events{{Op: history.OpAcquire, Phase: history.OK}}
-			e.Adopt(r)
+			e.addResult(r)
 		}
 		adopt("A.acquire+pass", two)
 		adopt("A.acquire+A.crash", short)

@@ -13,6 +13,8 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/linearizability/limits"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A job is one run of a probe that is waiting in the queue or in progress.
@@ -24,15 +26,17 @@ type job struct {
 	request limiter.Request
 	// wanted, if set, is called just before the job starts. If it returns false, the job is dropped.
 	wanted func() bool
-	// started is when the job of a planned probe started. It is zero while the job waits.
+	// started is when the job started. It is zero while the job waits.
 	started time.Time
+	// began is the value of tally.ended at that time.
+	began int
 	// play plays the probe, on a goroutine of its own.
 	play func(context.Context) report
 	// done gets the results of play, on the goroutine that runs the queue. An error from done ends the
 	// present call of queue.step.
-	done func(*executor.Result, error) error
+	done func(report) error
 	// doneLate, if set, gets the results in place of done if the job was still running
-	// when the exploration ended or was reset; see queue.endLate.
+	// when the exploration ended; see queue.endLate.
 	doneLate func(report)
 }
 
@@ -46,6 +50,10 @@ type report struct {
 	// played is set by a Worker, and says which job it has played; see describeJob.
 	played string
 }
+
+// whole reports whether the verdict of r counts: the run has ended without an error, or was cut
+// short by an interrupt.
+func (r report) whole() bool { return r.result != nil && (r.err == nil || r.result.Interrupted) }
 
 // A checkingPlayer plays the probes of one subject on this host, and checks them.
 type checkingPlayer struct{ workload.Player }
@@ -112,4 +120,33 @@ func latency(r *executor.Result) time.Duration {
 	}
 	slices.Sort(all)
 	return all[len(all)/4]
+}
+
+// cutShort marks the checked run r as interrupted, and leaves it only the harm that was done before the
+// interrupt. ago is how long ago the interrupt came.
+//
+// An interrupt cancels calls and kills processes, and the history does not say so. For example, c0
+// is killed, the server ends its session, and c1 is granted the lock while c0 still seems to hold
+// it. Liveness is not judged at all, because what was missing might still have come.
+//
+// The time of a symptom does not tell whether its harm began before the interrupt. For example, c0
+// and c1 both work until the interrupt kills them, and the symptom has the time at which their
+// overlap ends. So cutShort checks the history again, as it stood before the interrupt.
+func cutShort(r *executor.Result, ago time.Duration) {
+	r.Interrupted = true
+	// Estimate when the interrupt came, on the clock of the run. The run ended before now, so
+	// Params.End - ago can only be too early, which is safe. Subtract a margin too, because the
+	// interrupt may have been noticed late.
+	before := r.Params.End - ago - limits.LongStall(r.Params.TTL)
+	part := workload.Until(r, max(0, before))
+	all := r.Verdict.Symptoms
+	r.Verdict = part.Verdict
+	r.Outcome.Status = part.Outcome.Status
+	r.Outcome.Reason = part.Outcome.Reason
+	r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
+		// Keep a symptom only if the whole history has one of its kind too. Otherwise it was caused by
+		// cutting the history off.
+		stays := slices.ContainsFunc(all, func(o verdict.Symptom) bool { return o.Kind == s.Kind })
+		return stays && workload.Harms(s) && !isLiveness(r, s)
+	})
 }

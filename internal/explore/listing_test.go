@@ -19,10 +19,8 @@ func TestListOnlyMeasures(t *testing.T) {
 		return nil
 	}
 	q.measure = func(ctx context.Context, e *workload.Exploration) error {
-		e.Preview(queueProbes())
 		e.Add(queueProbes()[1])
-		e.Start()
-		_, err := e.Measure(ctx, queueProbes()[:1], 0)
+		_, err := e.Measure(workload.Assignment{Probe: queueProbes()[0]})(ctx)
 		return err
 	}
 	s := q.explore(t.Context(), t, "nats", explore.Config{List: true})

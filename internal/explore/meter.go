@@ -60,6 +60,7 @@ func (m *Meter) Read() Reading {
 	var left time.Duration
 	for _, p := range m.sources {
 		sum.Measuring = cmp.Or(sum.Measuring, p.Measuring)
+		sum.Early += p.Early
 		sum.Done += p.Done
 		sum.Planned += p.Planned
 		sum.Violations += p.Violations
@@ -77,6 +78,9 @@ func (m *Meter) Read() Reading {
 	if sum.Planned == 0 {
 		r.Stage = "measuring"
 		parts = []string{fmt.Sprintf("%s (%s)", cmp.Or(sum.Measuring, "starting"), elapsed)}
+	}
+	if sum.Planned == 0 && sum.Early > 0 {
+		parts = append(parts, humanize.Counted(sum.Early, "probe"))
 	}
 	if sum.Planned > 0 || sum.Violations > 0 {
 		parts = append(parts, humanize.Counted(sum.Violations, "violation"))

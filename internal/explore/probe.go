@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -55,9 +56,9 @@ func runWorkload(
 		e.Note("the clean-up failed: " + err.Error())
 	}
 	e.interrupted = ctx.Err() != nil
-	e.adoptRemainingSamples()
+	e.weighAll()
 	e.groups, _ = e.regroup()
-	failed := slices.ContainsFunc(e.groups, func(g *group) bool { return e.grave(g.symptom) && !g.accepted })
+	failed := slices.ContainsFunc(e.groups, e.outweighsError)
 	switch {
 	case err == nil || e.interrupted || e.outOfBudget || errors.Is(err, errListed):
 	case errors.Is(err, errFailFast):
@@ -76,6 +77,25 @@ func runWorkload(
 		return nil, e.withHarm(err)
 	}
 	return e.summarize(), nil
+}
+
+// outweighsError reports whether g is worth a summary, although an error has ended the exploration. A
+// wait that was guessed after a fault is not, because the error is then the better explanation.
+func (e *engine) outweighsError(g *group) bool {
+	first := g.sightings[0]
+	doubtful := g.guessed() && first.dependsOnWaits(g.symptom) && g.entry.probe.HasFault()
+	return e.grave(g.symptom) && !g.accepted && !doubtful
+}
+
+// withHarm returns err, which has ended the exploration. If a run showed harm and then ended in
+// an error, withHarm adds a line that says so, because the user gets no summary.
+func (e *engine) withHarm(err error) error {
+	for _, x := range e.entries {
+		if x.suspect != nil && !e.started {
+			return fmt.Errorf("%w\nthe probe %s showed %s", err, x.probe.Name(), x.suspect.Outcome.Reason)
+		}
+	}
+	return err
 }
 
 // explore lets the workload drive the run, and then stops any probes that an error has left running.

@@ -44,11 +44,19 @@ func (q *queue) push(j *job) {
 	q.waiting = slices.Insert(q.waiting, i, j)
 }
 
-// hurry moves j to the front of the queue, if it is waiting.
-func (q *queue) hurry(j *job) {
-	if i := slices.Index(q.waiting, j); i >= 0 {
+// remove takes j out of the queue, and reports whether j was waiting there.
+func (q *queue) remove(j *job) bool {
+	i := slices.Index(q.waiting, j)
+	if i >= 0 {
 		q.waiting = slices.Delete(q.waiting, i, i+1)
-		j.order = nil // sorts before any other order
+	}
+	return i >= 0
+}
+
+// hurry moves j to the front of the queue, if it is waiting. Only the measurements stay ahead of it.
+func (q *queue) hurry(j *job) {
+	if q.remove(j) {
+		j.order = []int{confirmations} // sorts before any longer order
 		q.push(j)
 	}
 }
@@ -67,7 +75,7 @@ func (q *queue) step(ctx context.Context) error {
 		q.endLate(c)
 		return context.Cause(ctx)
 	}
-	return c.done(c.result, c.err)
+	return c.done(c.report)
 }
 
 // next starts jobs until one ends, and returns its completion. ok is false if no job is running, and

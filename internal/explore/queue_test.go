@@ -29,7 +29,7 @@ func startOrder(t *testing.T, jobs ...job) (order []int, early int) {
 				time.Sleep(time.Minute)
 				return report{}
 			}
-			j.done = func(*executor.Result, error) error { return nil }
+			j.done = func(report) error { return nil }
 			q.push(&j)
 		}
 		for i := range jobs {

@@ -17,16 +17,19 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // The parts of the queue, from its front. They are the first element of a job's order.
 const (
-	// confirmations repeat a failure. They come first, so that findings are announced early.
-	confirmations = iota
-	// likelyProbes are the first runs of the few probes that show most bugs; see workload.Yield.
-	likelyProbes
+	// measurements come first, because the plan depends on them.
+	measurements = iota
+	// confirmations repeat a failure. They come next, so that findings are announced early.
+	confirmations
+	// firstProbes are the first runs of the few probes that should show most bugs; see catalog.insert.
+	firstProbes
 	// slowProbes are the other first runs in the slow lanes, which would prolong the run if they started
-	// late. They follow the likely probes, because on a small host they would take all places for long.
+	// late. They follow the first probes, because on a small host they would take all places for long.
 	slowProbes
 	// firstRuns are the first runs of all other probes.
 	firstRuns
@@ -36,22 +39,21 @@ const (
 	lastRuns
 )
 
-func (e *engine) Repeat(x workload.Planned) { e.enqueue(x.(*entry)) }
-
-// enqueue adds the next run of x to the queue, unless x has a job already or was skipped.
+// enqueue adds the next run of x to the queue, unless x has a job already, was skipped, or
+// must wait for the complete plan.
 //
 // The repetition of a failure gets new processes, to show that the failure does not depend on
 // earlier probes. From its second retry on, an undecided probe shares no process, so that a probe
 // which kills its process harms no other probe.
 func (e *engine) enqueue(x *entry) {
-	if x.job != nil || x.skipped {
+	if x.job != nil || x.skipped || !e.started && !e.mayRunEarly(x) {
 		return
 	}
 	at := e.Placement
 	part := firstRuns
 	retries := countUndecided(x.runs)
 	switch {
-	case slices.ContainsFunc(x.failures, (*failure).needsRepetition):
+	case slices.ContainsFunc(x.failures, (*failure).needsRepetition), !x.Ran() && e.wasShownIn(x):
 		at = executor.Fresh
 		part = confirmations
 		// A confirmation should come soon, so only its last chance waits until few other probes run.
@@ -63,42 +65,62 @@ func (e *engine) enqueue(x *entry) {
 		part = retriedRuns
 	case retries > 0:
 		part = retriedRuns
-	case x.likely:
-		part = likelyProbes
+	case x.first:
+		part = firstProbes
 	case x.lane >= workload.LongLane:
 		part = slowProbes
 	}
 	if x.lane == workload.AloneLane {
 		part = lastRuns
 	}
-	a := workload.Assignment{Probe: x.probe, Placement: at, Retries: retries}
-	x.job = e.newJob(a, func(r *executor.Result, err error) error { return e.record(x, r, err) })
-	x.began = e.ended
-	x.job.order = append([]int{part}, x.order...)
-	x.job.request.Urgent = part == confirmations
-	x.job.wanted = func() bool {
-		x.began = e.ended
-		x.job.started = time.Now()
-		return e.stillWanted(x)
-	}
-	x.job.doneLate = func(r report) { e.recordLate(x, r) }
+	j := e.newJobFor(x, workload.Assignment{Probe: e.withProfile(x.probe), Placement: at, Retries: retries})
+	// A probe that has had a short run has probably shown what it can, so the others go before it.
+	j.order = slices.Concat([]int{part, min(x.tries, 1)}, x.order)
+	j.request.Urgent = part == confirmations
+	x.job = j
 	if !e.List {
-		e.queue.push(x.job)
+		e.queue.push(j)
 	}
 }
 
-// Start adds the selected probes to the queue that have no run yet or need a retry, and updates the
-// counts of the progress.
-func (e *engine) Start() {
-	e.started = true
-	e.adoptPreviews()
-	selected := e.selected()
-	e.state.Planned = len(selected)
-	e.state.Done = len(filter(selected, (*entry).Ran))
-	for _, x := range selected {
-		if len(x.runs) == 0 || e.retries(x) {
-			e.enqueue(x)
-		}
+// mayRunEarly reports whether x may have a further run before the plan is complete.
+func (e *engine) mayRunEarly(x *entry) bool {
+	// A simulation is over before an early finding could be read. The jobs of a Remote must be the same in
+	// each attempt, so that it can resume, and which early runs start is a matter of timing.
+	allowed := !e.simulated() && e.Remote == nil && !e.List
+	// A slow probe would not end before the measurement does, or would disturb it.
+	return allowed && x.planned && x.lane < workload.LongLane && x.tries < maxDecided
+}
+
+// newJobFor returns a job that plays a, and records its results in x.
+func (e *engine) newJobFor(x *entry, a workload.Assignment) *job {
+	j := e.newJob(a)
+	j.wanted = func() bool {
+		e.begin(j)
+		return e.stillWanted(x)
+	}
+	if e.started {
+		j.done = func(r report) error { return e.record(x, r.result, r.err) }
+		j.doneLate = func(r report) { e.recordLate(x, r) }
+		return j
+	}
+	j.doneLate = func(r report) { e.recordEarly(x, j, r) }
+	j.done = func(r report) error {
+		x.job = nil
+		x.tries++
+		e.recordEarly(x, j, r)
+		e.enqueueIfDue(x)
+		return nil
+	}
+	return j
+}
+
+// enqueueIfDue queues x if it is selected, and has had no run yet or needs a retry. Until the plan is
+// complete, a short run is enough.
+func (e *engine) enqueueIfDue(x *entry) {
+	due := !x.Ran() && (e.started || x.tries == 0) || e.started && e.retries(x)
+	if due && x.Selected() {
+		e.enqueue(x)
 	}
 }
 
@@ -122,14 +144,10 @@ func (e *engine) cannotInject(x *entry) bool {
 	return e.Unsupported[x.probe.FaultName()] != "" || e.Unsupported[string(x.probe.Second.Fault.Effect)] != ""
 }
 
-// skip drops x from the plan, and from the counts of the progress.
+// skip drops x from the plan.
 func (e *engine) skip(x *entry) {
 	x.skipped = true
 	x.job = nil
-	if !x.optional {
-		e.state.Planned--
-		e.state.Done -= min(1, len(x.runs))
-	}
 }
 
 // retries reports whether x is run again because no run has decided it. A simulated probe never is,
@@ -143,7 +161,7 @@ func (e *engine) retries(x *entry) bool {
 	switch {
 	case e.simulated() || !x.undecided():
 		return false
-	case len(x.runs) > 1 && slices.ContainsFunc(e.groups, failed) && !e.exhaustive():
+	case countUndecided(x.runs) > 1 && slices.ContainsFunc(e.groups, failed) && !e.exhaustive():
 		return false
 	}
 	last := func(x *entry) bool { return countUndecided(x.runs) >= maxUndecided-1 }
@@ -160,10 +178,9 @@ const maxFailedStarts = 20
 // record adds the results of a job to its entry x, and queues a retry if one is needed. Most errors
 // only make the run unknown. record returns an error only if that must end the whole run.
 func (e *engine) record(x *entry, r *executor.Result, err error) error {
-	if x.job != nil {
-		e.spans = append(e.spans, span{x.job.started, time.Now()})
-	}
+	j := x.job
 	x.job = nil
+	e.spans = append(e.spans, span{j.started, time.Now()})
 	unsupported := errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault()
 	switch {
 	case errors.Is(err, workload.ErrWrongKind):
@@ -207,14 +224,20 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 	if e.failedStarts >= maxFailedStarts {
 		return err
 	}
-	if len(x.runs) == 0 && !x.optional {
-		e.state.Done++
-	}
-	e.addRun(x, e.newRun(r, x.began))
+	e.addRun(x, e.newRun(r, j.began))
+	e.weigh(x)
 	if e.retries(x) {
 		e.enqueue(x)
 	}
 	return nil
+}
+
+// recordLate adds a run of x that has ended after the exploration did, if that run has a violation. Any
+// other such run is dropped, so that its probe counts as not run.
+func (e *engine) recordLate(x *entry, r report) {
+	if r.whole() && slices.ContainsFunc(r.result.Verdict.Symptoms, verdict.Symptom.Violates) {
+		e.addRun(x, e.newRun(r.result, x.job.began))
+	}
 }
 
 // unknown returns the result, with the status unknown, of a run of x that ended in err. partial has
@@ -225,7 +248,7 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 // suspect.
 func (e *engine) unknown(x *entry, partial *executor.Result, err error) *executor.Result {
 	r := &executor.Result{
-		Scenario: e.scenarioOf(x.probe),
+		Scenario: e.scenarioOf(e.withProfile(x.probe)),
 		Outcome:  &executor.Outcome{Status: executor.ProbeUnknown, Reason: err.Error()},
 	}
 	if harm, ok := harmIn(partial); ok {
@@ -302,7 +325,9 @@ func (e *engine) examine(f *failure) {
 	simpler := filter(e.entries, func(part *entry) bool { return part.simplerThan(x) && x.contains(part) })
 	e.parts[f] = filter(append(simpler, e.partsOf(f)...), func(part *entry) bool { return !part.Ran() })
 	for _, part := range e.parts[f] {
-		e.enqueue(part)
+		if e.started || part.tries == 0 {
+			e.enqueue(part)
+		}
 		e.queue.hurry(part.job)
 	}
 }
@@ -321,6 +346,9 @@ func (e *engine) isSettled(g *group) bool {
 	if !e.grave(g.symptom) || g.accepted || !g.confirmed || e.awaitsBareID(g) {
 		return false
 	}
+	if !e.started && (e.exhaustive() || !e.hasID(g)) {
+		return false
+	}
 	if !e.accepts() && e.Remote != nil && e.Remote.Capacity() < usualWidth {
 		return true
 	}
@@ -334,11 +362,39 @@ func (e *engine) isSettled(g *group) bool {
 }
 
 func (e *engine) RunWhile(ctx context.Context, busy func(workload.Planned) bool) error {
-	e.Start()
+	e.start()
 	if e.List {
 		return e.list()
 	}
-	// Report the size of the plan before the first review, because an adopted run may have failed
+	return e.runUntil(ctx, func() bool { return !slices.ContainsFunc(e.entries, func(x *entry) bool { return busy(x) }) })
+}
+
+func (e *engine) RunAll(ctx context.Context) error {
+	return e.RunWhile(ctx, func(x workload.Planned) bool { return x.(*entry).job != nil })
+}
+
+// start declares the plan complete, and with it the profile.
+func (e *engine) start() {
+	if !e.started {
+		e.started = true
+		e.Measured = true
+		e.dropWaiting()
+		e.weighAll()
+	}
+}
+
+// queueDue queues the probes that are due, by what is known now.
+func (e *engine) queueDue() {
+	e.weighAll()
+	for _, x := range e.entries {
+		e.enqueueIfDue(x)
+	}
+}
+
+// runUntil queues the probes that are due, and runs the queue until done returns true.
+func (e *engine) runUntil(ctx context.Context, done func() bool) error {
+	e.queueDue()
+	// Report the size of the plan before the first review, because an early run may have failed
 	// already, and so end the exploration.
 	e.progress()
 	for {
@@ -346,15 +402,11 @@ func (e *engine) RunWhile(ctx context.Context, busy func(workload.Planned) bool)
 			return err
 		}
 		e.progress()
-		if !slices.ContainsFunc(e.planned, busy) {
+		if done() {
 			return nil
 		}
 		if err := e.queue.step(ctx); err != nil {
 			return err
 		}
 	}
-}
-
-func (e *engine) RunAll(ctx context.Context) error {
-	return e.RunWhile(ctx, func(x workload.Planned) bool { return x.(*entry).job != nil })
 }

@@ -25,17 +25,24 @@ type staged struct {
 
 func showing(symptoms ...verdict.Symptom) staged { return staged{symptoms: symptoms} }
 
+// finish ends the job of x with the given results. It first completes the plan and queues x, if necessary.
+func (e *engine) finish(x *entry, r *executor.Result, err error) error {
+	e.start()
+	e.enqueue(x)
+	return e.record(x, r, err)
+}
+
 // stage gives a probe the runs, each of which the engine must ask for, and no further one.
 func stage(t *testing.T, e *engine, runs []staged) *Summary {
 	t.Helper()
 	x := e.add(script.Probe{Script: "A.acquire"})
-	e.Start()
+	e.queuePlan()
 	for i, r := range runs {
 		if x.job == nil {
 			t.Fatalf("the probe ran %d times, want %d", i, len(runs))
 		}
 		e.queue.overloaded = r.overloaded
-		if err := errors.Join(e.record(x, e.resultOf(x.probe, r.symptoms...), r.err), e.review()); err != nil {
+		if err := errors.Join(e.finish(x, e.resultOf(x.probe, r.symptoms...), r.err), e.review()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -113,14 +120,15 @@ func TestSightingsInDifferentProbesAddUp(t *testing.T) {
 		var err error
 		for _, step := range []string{leader.Leader, leader.Standby} {
 			x := e.add(script.Probe{Script: replica.InTurn, Point: script.Point{Step: step}, Fault: fault.Fault{Effect: fault.Partition}})
-			if !c.together {
-				e.enqueue(x)
+			e.queuePlan()
+			if c.together {
+				x.job.began = 0
 			}
 			e.queue.overloaded = c.overloaded
-			err = errors.Join(err, e.record(x, e.resultOf(x.probe, late), nil), e.review())
+			err = errors.Join(err, e.finish(x, e.resultOf(x.probe, late), nil), e.review())
 			e.queue.overloaded = false
 			for x.job != nil && !c.interrupted {
-				err = errors.Join(err, e.record(x, e.resultOf(x.probe), nil), e.review())
+				err = errors.Join(err, e.finish(x, e.resultOf(x.probe), nil), e.review())
 			}
 		}
 		e.interrupted = c.interrupted
@@ -156,7 +164,7 @@ func TestOnlyFrequentSightingsAddUp(t *testing.T) {
 				if slices.Contains(c.always, i) || slices.Contains(c.once, i) && !x.Ran() {
 					symptoms = []verdict.Symptom{{Kind: verdict.Stuck, Timing: true}}
 				}
-				if err := errors.Join(e.record(x, e.resultOf(x.probe, symptoms...), nil), e.review()); err != nil {
+				if err := errors.Join(e.finish(x, e.resultOf(x.probe, symptoms...), nil), e.review()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -175,11 +183,11 @@ func TestOnlyARunThatGetsAsFarClearsUpADoubt(t *testing.T) {
 		x := e.add(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.LoseReply}})
 		r := e.resultOf(x.probe, verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true})
 		r.Outcome.Status = first
-		err := e.record(x, r, nil)
+		err := e.finish(x, r, nil)
 		for err == nil && x.job != nil {
 			r = e.resultOf(x.probe)
 			r.Outcome.Status = executor.ProbeNotReached
-			err = e.record(x, r, nil)
+			err = e.finish(x, r, nil)
 		}
 		if got, why := e.summarize().Verdict(); err != nil || got != want {
 			t.Errorf("after a run that was %s: %v, verdict %s (%s)", first, err, got, why)
@@ -195,9 +203,9 @@ func TestCleanRunDoesNotClearUpASuspectSymptom(t *testing.T) {
 		for range 2 { // a second sighting confirms nothing
 			r := e.resultOf(x.probe, verdict.Symptom{Kind: verdict.RanTwice, Undecided: true, Suspect: suspect})
 			r.Outcome.Status = executor.ProbeUnknown
-			err = errors.Join(err, e.record(x, r, nil))
+			err = errors.Join(err, e.finish(x, r, nil))
 		}
-		err = errors.Join(err, e.record(x, e.resultOf(x.probe), nil))
+		err = errors.Join(err, e.finish(x, e.resultOf(x.probe), nil))
 		if got, why := e.summarize().Verdict(); err != nil || got != want {
 			t.Errorf("with Suspect=%v: %v, verdict %s (%s)", suspect, err, got, why)
 		}
@@ -217,7 +225,7 @@ func TestSummaryKeepsTheRunThatIsInDoubt(t *testing.T) {
 		if later != nil {
 			second.Outcome.Status = executor.ProbeUnknown
 		}
-		err := errors.Join(e.record(x, first, nil), e.record(x, second, nil))
+		err := errors.Join(e.finish(x, first, nil), e.finish(x, second, nil))
 		s := e.summarize()
 		if got, why := s.Verdict(); err != nil || got != verdict.Unknown || s.Doubtful != first {
 			t.Errorf("before %s: %v, verdict %s (%s), run kept: %v", name, err, got, why, s.Doubtful == first)
@@ -252,9 +260,9 @@ func TestFailFastWaitsForTheProbeThatTheBaselineNames(t *testing.T) {
 	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
 	e.FailFast, e.Accepted = true, []string{"A.acquire/no-fault/two-holders"}
 	short, long := e.add(script.Probe{Script: "A.acquire"}), e.add(script.Probe{Script: "A.acquire+pass"})
-	e.Start()
+	e.queuePlan()
 	finish := func(x *entry, s verdict.Symptom) error {
-		return errors.Join(e.record(x, e.resultOf(x.probe, s), nil), e.review())
+		return errors.Join(e.finish(x, e.resultOf(x.probe, s), nil), e.review())
 	}
 	stall := verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true}
 	if err := errors.Join(finish(short, stall), finish(long, two), finish(short, two)); err != nil {
@@ -273,11 +281,11 @@ func TestFailFastWaitsOnlyForABareIDThatMayCoverTheFailure(t *testing.T) {
 		e.AcceptedFindings = []string{id}
 		short := e.add(script.Probe{Script: "A.acquire"})
 		long := e.add(script.Probe{Script: "A.acquire+pass"})
-		e.Start()
+		e.queuePlan()
 		var err error
 		for _, x := range []*entry{short, short, long} {
 			if err == nil {
-				err = errors.Join(e.record(x, e.resultOf(x.probe, two), nil), e.review())
+				err = errors.Join(e.finish(x, e.resultOf(x.probe, two), nil), e.review())
 			}
 		}
 		if !errors.Is(err, want) || e.groups[0].accepted != (want == nil) {
@@ -294,9 +302,9 @@ func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
 		x := e.add(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.ClockOffset}})
 		first := e.resultOf(x.probe, symptoms...)
 		first.Outcome.Status = executor.ProbeUnknown
-		err := e.record(x, first, nil)
+		err := e.finish(x, first, nil)
 		for err == nil && x.job != nil {
-			err = e.record(x, nil, fault.UnsupportedError("no clock"))
+			err = e.finish(x, nil, fault.UnsupportedError("no clock"))
 		}
 		s := e.summarize()
 		if got, _ := s.Verdict(); err != nil || got != want || want == verdict.OK && len(e.NotTested) != 1 {
@@ -315,7 +323,7 @@ func TestLikelyProbesRunFirstButAreNoSimpler(t *testing.T) {
 	e.add(script.Probe{Script: script.Marathon})
 	e.add(script.Probe{Script: script.Burst})
 	likely := release(fault.DelayRequest)
-	e.Start()
+	e.queuePlan()
 	var got []string
 	for _, j := range e.queue.waiting {
 		got = append(got, j.Probe.Name())

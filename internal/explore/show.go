@@ -7,19 +7,16 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockproof/lockproof/internal/executor"
-	"github.com/lockproof/lockproof/internal/explore/finding"
-	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // An announcement is a finding that was passed to Config.Found, with what the user has been told about it.
 type announcement struct {
-	// run and symptom are what was shown.
-	run     *executor.Result
+	// entry, run and symptom are what was shown. The run is identified by its field ended.
+	entry   *entry
+	run     int
 	symptom verdict.Symptom
-	// failure is the failure for that symptom, or nil if the plan has none. A sample has none until it
-	// is adopted, or its probe shows the symptom again.
+	// failure is the failure for that symptom, or nil if the entry no longer has one.
 	failure *failure
 	// name is the ID with which the finding was shown. If it had none yet, name describes the finding.
 	name string
@@ -43,11 +40,13 @@ const (
 	withdrawn
 )
 
-// show passes the finding f to Config.Found. of is its failure, or nil if f is that of a sample.
-func (e *engine) show(f finding.Finding, of *failure) {
-	s := &announcement{run: f.Run, symptom: f.Symptom, failure: of, name: f.ID, id: f.ID}
-	if f.ID == "" {
-		s.name = fmt.Sprintf("%q in %s", inWords(f.Symptom.Kind), f.Run.Scenario.Probe.Name())
+// show passes the finding of g to Config.Found.
+func (e *engine) show(g *group) {
+	f := e.describeGroup(g)
+	s := &announcement{entry: g.entry, run: g.sightings[0].ended, symptom: f.Symptom, failure: g.failure, name: f.ID, id: f.ID}
+	if !e.hasID(g) {
+		f.ID, s.id = "", ""
+		s.name = fmt.Sprintf("%q in %s", inWords(f.Symptom.Kind), g.entry.probe.Name())
 	}
 	if !f.Unconfirmed {
 		s.status = confirmed
@@ -58,37 +57,14 @@ func (e *engine) show(f finding.Finding, of *failure) {
 	}
 }
 
-// showSample shows a violation of a sample that has ended before the plan has started. The finding is
-// unconfirmed, because the profile is incomplete. It has no ID, because an ID depends on the plan.
-func (e *engine) showSample(s sample) {
-	if e.started || s.err != nil {
-		return
-	}
-	for _, symptom := range s.Verdict.Symptoms {
-		// Harm is worth showing even if a longer wait may yet undo it.
-		certain := s.rechecked || !s.dependsOnWaits(symptom)
-		likely := certain || workload.Harms(symptom) || s.leavesLockTaken(symptom) || s.lacksSuccessor(symptom)
-		if symptom.Violates() && likely && e.isFirstSight(s.Result, symptom) {
-			f := describeSymptom(s.Result, symptom)
-			if sighted, first := workload.FirstSighting(s.Result, symptom); len(workload.OtherFaults(sighted, first)) > 0 {
-				blameNothing(&f) // no part of the probe has run yet
-			}
-			f.Unconfirmed = true
-			e.show(f, nil)
-			e.count()
-			e.progress()
-		}
-	}
-}
-
-// isFirstSight reports whether the symptom of the run r should be shown before it has been shrunk.
+// isFirstSight reports whether g should be shown before it has been shrunk.
 // One bug usually fails many probes, and may cause several symptoms in each. So only the first
 // symptom of each kind is shown that early, and only one of each run.
-func (e *engine) isFirstSight(r *executor.Result, symptom verdict.Symptom) bool {
+func (e *engine) isFirstSight(g *group) bool {
 	known := slices.ContainsFunc(e.shown, func(s *announcement) bool {
-		return s.status != withdrawn && (s.run == r || s.symptom.Kind == symptom.Kind)
+		return s.status != withdrawn && (s.run == g.sightings[0].ended || s.symptom.Kind == g.symptom.Kind)
 	})
-	return !known && !e.mayAccept(symptom)
+	return !known && !e.mayAccept(g.symptom)
 }
 
 // showNews tells the user what has become of the findings that were shown, and shows the new ones.
@@ -97,8 +73,8 @@ func (e *engine) showNews() {
 		e.followUp(s, false)
 	}
 	for _, g := range e.groups {
-		if e.grave(g.symptom) && !g.accepted && !e.wasShown(g) && (e.isFirstSight(g.run(), g.symptom) || e.isSettled(g)) {
-			e.show(e.describeGroup(g), g.failure)
+		if e.grave(g.symptom) && !g.accepted && !e.wasShown(g) && (e.isFirstSight(g) || e.isSettled(g)) {
+			e.show(g)
 		}
 	}
 	e.count()
@@ -111,6 +87,11 @@ func (e *engine) wasShown(g *group) bool {
 	})
 }
 
+// wasShownIn reports whether a finding was shown with a run of x, and has not been withdrawn.
+func (e *engine) wasShownIn(x *entry) bool {
+	return slices.ContainsFunc(e.shown, func(s *announcement) bool { return s.status != withdrawn && s.entry == x })
+}
+
 // count updates the numbers of findings in the progress.
 func (e *engine) count() {
 	fails := func(g *group) bool { return g.confirmed && !g.accepted && e.wasShown(g) }
@@ -118,11 +99,11 @@ func (e *engine) count() {
 	e.state.Unconfirmed = len(filter(e.shown, func(s *announcement) bool { return s.status < confirmed }))
 }
 
-// groupOf returns the group that has the failure of s, or nil. It sets s.failure if that is unknown, or
-// was forgotten.
+// groupOf returns the group that has the failure of s, or nil. It updates s.failure if the failures
+// of its entry have been made anew.
 func (e *engine) groupOf(s *announcement) *group {
-	x := e.named[s.run.Scenario.Probe.Name()]
-	if x != nil && !slices.Contains(x.failures, s.failure) {
+	x := s.entry
+	if !slices.Contains(x.failures, s.failure) {
 		s.failure = nil
 		alike := func(f *failure) bool { return f.symptom.Kind == s.symptom.Kind && e.grave(f.symptom) }
 		if i := slices.IndexFunc(x.failures, alike); i >= 0 {
@@ -141,83 +122,56 @@ func (e *engine) followUp(s *announcement, ended bool) {
 	if s.status == withdrawn {
 		return
 	}
-	x := e.named[s.run.Scenario.Probe.Name()]
 	switch g := e.groupOf(s); {
-	case g == nil && x != nil && x.job != nil && !ended:
+	case g == nil && (s.entry.job != nil || !e.started) && !ended:
 		// The run that is to come may show the symptom again.
 	case g == nil:
-		e.withdraw(s, whyNoViolation(s, x))
+		e.withdraw(s, whyNoViolation(s))
 	case g.accepted:
 		e.withdraw(s, "the baseline accepts it as "+g.ids[0])
 	case g.confirmed && s.status != confirmed:
 		s.status = confirmed
-		if s.id == "" {
+		if s.id == "" && e.hasID(g) {
 			s.id = g.ids[0]
-			e.revise(s, "is confirmed as "+s.id)
+			e.tell(s, "is confirmed as "+s.id)
 		} else {
-			e.revise(s, "is confirmed")
+			e.tell(s, "is confirmed")
 		}
 	case !g.confirmed && s.status == confirmed:
 		s.status = unconfirmed
-		e.revise(s, "is unconfirmed again, because too few probes show it")
+		e.tell(s, "is unconfirmed again, because too few probes show it")
 	case !g.confirmed && g.rare() && s.status == unconfirmed:
 		s.status = notRecurred
-		e.revise(s, "did not recur, and stays unconfirmed")
+		e.tell(s, "did not recur, and stays unconfirmed")
 	case s.id != g.ids[0] && !ended && e.isSettled(g):
 		// A finding may shrink in many steps, which would only distract the user.
 		s.id = g.ids[0]
-		e.revise(s, "is now part of "+s.id)
+		e.tell(s, "is now part of "+s.id)
 	}
 }
 
-// whyNoViolation says why the symptom of s belongs to no finding. x is the entry of its probe, or nil.
-func whyNoViolation(s *announcement, x *entry) string {
-	if grade, ok := s.regraded(); ok {
-		return "with what has been measured since, it is only a " + grade.String()
+// whyNoViolation says why the symptom of s belongs to no finding.
+func whyNoViolation(s *announcement) string {
+	for _, f := range s.entry.failures {
+		if f.symptom.Property == s.symptom.Property && !f.symptom.Violates() {
+			return "with what has been measured since, it is only a " + f.symptom.Grade.String()
+		}
 	}
-	if x == nil || !x.Ran() {
+	if !s.entry.Ran() {
 		return "it may be due to a wait that was guessed, and its probe was not run again"
 	}
 	return "with what has been measured since, its probe does not show it"
 }
 
-// regraded returns the milder grade that the measured profile has given to the symptom of s, if any.
-func (s *announcement) regraded() (grade verdict.Grade, ok bool) {
-	for _, now := range s.run.Verdict.Symptoms {
-		if now.Property == s.symptom.Property && now.Grade != verdict.GradeViolation && s.id == "" {
-			return now.Grade, true
-		}
-	}
-	return grade, false
-}
-
-// keepShown turns what was shown into unconfirmed failures, if the run has been cut short before anything
-// could confirm or refute it.
-func (e *engine) keepShown() {
-	e.groups, _ = e.regroup()
-	for _, s := range e.shown {
-		x := e.named[s.run.Scenario.Probe.Name()]
-		_, milder := s.regraded()
-		if s.status == withdrawn || e.groupOf(s) != nil || milder || x != nil && x.Decided() {
-			continue
-		}
-		s.run.Verdict.Symptoms = []verdict.Symptom{s.symptom}
-		s.run.Outcome.Status = executor.ProbeViolation
-		kept := sample{run: e.newRun(s.run, e.ended), preview: true}
-		kept.assumed = true
-		e.addRun(e.entryOfSample(kept), kept.run)
-	}
-}
-
 // withdraw tells the user that s does not count, and why, both at once and in the summary.
 func (e *engine) withdraw(s *announcement, why string) {
 	s.status = withdrawn
-	e.revise(s, "is withdrawn: "+why)
+	e.tell(s, "is withdrawn: "+why)
 	e.noteShown(s, "is withdrawn: "+why)
 }
 
-// revise tells the user at once what has become of s.
-func (e *engine) revise(s *announcement, what string) {
+// tell says at once what has become of s.
+func (e *engine) tell(s *announcement, what string) {
 	if e.Found != nil {
 		e.Notify(s.name + " " + what)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/library"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -43,7 +44,7 @@ func TestFindingIsShownAtFirstSightAndThenConfirmed(t *testing.T) {
 	e, v := watchedEngine()
 	stuck := verdict.Symptom{Kind: verdict.Stuck, Timing: true}
 	e.add(script.Probe{Script: "A.acquire"})
-	e.Start()
+	e.queuePlan()
 	e.fail(t, "A.acquire+B.wait", stuck)
 	if len(v.found) != 1 || !v.found[0].Unconfirmed || e.state.Unconfirmed != 1 || e.state.Violations != 0 {
 		t.Fatalf("found %+v, progress %+v", v.found, e.state)
@@ -56,15 +57,15 @@ func TestFindingIsShownAtFirstSightAndThenConfirmed(t *testing.T) {
 	}
 }
 
-func TestFindingOfASampleIsNotWithdrawnSilently(t *testing.T) {
+func TestFindingOfAnEarlyRunIsNotWithdrawnSilently(t *testing.T) {
 	e, v := watchedEngine()
 	r := e.resultOf(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.TwoHolders})
-	e.addSample(report{result: r}, 0)
+	e.addEarly(r)
 	if len(v.found) != 1 || !v.found[0].Unconfirmed || v.found[0].ID != "" {
 		t.Fatalf("found %+v", v.found)
 	}
 	r.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.StaleHolder, Grade: verdict.GradeLimitation}}
-	e.Start()
+	e.queuePlan()
 	if err := e.review(); err != nil || len(v.lines) != 1 || !strings.HasSuffix(v.lines[0], "it is only a limitation") {
 		t.Errorf("%v, lines %q", err, v.lines)
 	}
@@ -77,9 +78,9 @@ func TestFindingThatTheBaselineMayAcceptIsNotShown(t *testing.T) {
 	e, v := watchedEngine()
 	e.Accepted = []string{"A.acquire/no-fault/two-holders"}
 	two := verdict.Symptom{Kind: verdict.TwoHolders}
-	e.addSample(report{result: e.resultOf(script.Probe{Script: script.Once}, two)}, 0)
+	e.addEarly(e.resultOf(script.Probe{Script: script.Once}, two))
 	e.add(script.Probe{Script: "A.acquire"})
-	e.Start()
+	e.queuePlan()
 	e.fail(t, "A.acquire+B.wait", two)
 	if len(v.found) > 0 {
 		t.Errorf("found %+v", v.found)
@@ -94,7 +95,7 @@ func TestShrinkingGoesBeforeNewProbes(t *testing.T) {
 	e.add(script.Probe{Script: script.Marathon})
 	simpler := e.add(at(fault.Crash))
 	failing := e.addFailure(at(fault.Partition), verdict.Symptom{Kind: verdict.TwoHolders})
-	e.Start()
+	e.queuePlan()
 	if err := e.review(); err != nil || e.queue.waiting[0] != failing.job || e.queue.waiting[1] != simpler.job {
 		t.Errorf("%v; the queue begins with %s and %s", err, e.queue.waiting[0].Probe.Name(), e.queue.waiting[1].Probe.Name())
 	}
@@ -105,8 +106,7 @@ func TestLockThatStaysTakenExplainsAFailedMeasurement(t *testing.T) {
 	stuck := verdict.Symptom{Kind: verdict.Stuck, Property: verdict.Termination, Timing: true}
 	for name, want := range map[string]int{"B.acquire+A.try": 1, "A.acquire+A.crash": 0} {
 		e, v := watchedEngine()
-		e.addPreview(report{result: e.resultOf(script.Probe{Script: name}, stuck)}, 0)
-		e.adoptRemainingSamples()
+		e.addEarly(e.resultOf(script.Probe{Script: name}, stuck))
 		s := e.summarize()
 		if len(v.found) != want || len(s.Findings) != want || slices.ContainsFunc(s.Findings, finding.Finding.Fails) {
 			t.Errorf("%s: shown %d, findings %+v", name, len(v.found), s.Findings)
@@ -121,82 +121,102 @@ func TestMissingTakeoverIsShownButDoesNotCount(t *testing.T) {
 		e, v := watchedEngine()
 		r := e.resultOf(script.Probe{Script: "in-turn", Point: script.Point{Step: "leader"}, Fault: fault.Fault{Effect: effect}}, stuck)
 		r.Params = history.Params{Kind: history.KindLeader, Profile: &history.Profile{Work: history.Work{Every: 1}}}
-		e.addPreview(report{result: r}, 0)
-		e.adoptRemainingSamples()
-		if s := e.summarize(); len(v.found) != want || len(s.Findings) > 0 {
+		r.Params.Contract.Lease = history.Renewed
+		e.addEarly(r)
+		s := e.summarize()
+		if len(v.found) != want || slices.ContainsFunc(s.Findings, finding.Finding.Fails) || slices.ContainsFunc(e.groups, e.outweighsError) {
 			t.Errorf("%s: shown %d, findings %+v", effect, len(v.found), s.Findings)
 		}
 	}
 }
 
-// An interrupt kills the clients, so the history after it must not be checked.
-func TestInterruptedPreviewIsNotCheckedAgain(t *testing.T) {
-	for _, interrupted := range []bool{false, true} {
+// The histories of a library, in which two clients hold the lock at once or in turn.
+const (
+	atOnce = "acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8"
+	inTurn = "acquire c0 1-2; release c0 3-4; acquire c1 5-6; release c1 7-8"
+)
+
+// libraryRun returns a checked run of the script, with the given history and an empty profile.
+func (e *engine) libraryRun(t *testing.T, name, events string) *executor.Result {
+	r := e.resultOf(script.Probe{Script: name})
+	r.Scenario.Probe.Profile = history.Profile{}
+	r.Params, r.History = historytest.Parse(events)
+	r.Params.Kind, r.Params.TTL, r.Params.Profile = history.KindLibrary, time.Second, new(history.Profile)
+	workload.Judge(t.Context(), r)
+	return r
+}
+
+// An interrupt kills the clients, so a second check may excuse what the first has kept, but must add nothing.
+func TestInterruptedEarlyRunIsOnlyExcused(t *testing.T) {
+	two := []verdict.Symptom{{Kind: verdict.TwoHolders, Grade: verdict.GradeViolation}}
+	for _, c := range []struct {
+		events string
+		kept   []verdict.Symptom
+		want   int
+	}{{atOnce, two, 1}, {atOnce, nil, 0}, {inTurn, two, 0}} {
 		e := testEngine()
-		e.Profile.Takeover = history.Duration(time.Second)
-		e.Measured = true
-		r := e.libraryPreview("acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8")
-		r.Interrupted = interrupted
-		e.adoptRemainingSamples()
-		if s := e.summarize(); slices.ContainsFunc(s.Findings, finding.Finding.Fails) == interrupted {
-			t.Errorf("interrupted %t: findings %+v", interrupted, s.Findings)
+		e.Profile.Takeover, e.Measured = history.Duration(time.Second), true
+		r := e.libraryRun(t, "A.acquire", c.events)
+		r.Interrupted, r.Verdict.Symptoms = true, c.kept
+		e.addEarly(r)
+		if s := e.summarize(); len(s.Findings) != c.want {
+			t.Errorf("%s, of which %v was kept: findings %+v", c.events, c.kept, s.Findings)
 		}
 	}
 }
 
-// libraryPreview adds a preview with the given history to e, and returns it.
-func (e *engine) libraryPreview(events string) *executor.Result {
-	r := e.resultOf(script.Probe{Script: "A.acquire"})
-	r.Params, r.History = historytest.Parse(events)
-	r.Params.Kind = history.KindLibrary
-	r.Params.TTL = time.Second
-	e.addPreview(report{result: r}, 0)
-	return r
-}
-
-func TestStuckPreviewIsShownOnceTheLockIsMeasured(t *testing.T) {
+func TestStuckEarlyRunIsShownOnceTheLockIsMeasured(t *testing.T) {
 	for _, measured := range []bool{false, true} {
 		e, v := watchedEngine()
 		e.Profile = history.Profile{Lease: history.Duration(time.Second), Takeover: history.Duration(time.Second)}
 		e.Measured = measured
-		r := e.resultOf(script.Probe{Script: "A.acquire+A.crash"})
-		r.Params, r.History = historytest.Parse("acquire c0 1-2; crash c0 3; acquire c1 4-")
-		r.Params.Kind = history.KindLibrary
-		r.Params.TTL = time.Second
+		r := e.libraryRun(t, "A.acquire+A.crash", "acquire c0 1-2; crash c0 3; acquire c1 4-")
 		r.Params.End = time.Minute
-		workload.Recheck(t.Context(), r, e.Profile)
-		e.addPreview(report{result: r}, 0)
+		e.workload.Revise(r, history.Profile{Takeover: 1})
+		e.addEarly(r)
 		if shown := len(v.found) > 0 && v.found[0].Unconfirmed; shown != measured {
 			t.Errorf("measured %t: found %+v, symptoms %+v", measured, v.found, r.Verdict.Symptoms)
 		}
 	}
 }
 
-// The budget may end when the takeover has been measured, but not yet what else may excuse two holders.
-func TestIncompleteProfileConfirmsNoPreview(t *testing.T) {
-	e := testEngine()
-	e.Profile.Takeover = history.Duration(time.Second)
-	r := e.libraryPreview("acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8")
-	workload.Recheck(t.Context(), r, e.Profile)
-	e.adoptRemainingSamples()
-	if s := e.summarize(); len(s.Findings) == 0 || slices.ContainsFunc(s.Findings, finding.Finding.Fails) {
-		t.Errorf("findings %+v", s.Findings)
+// excusing is a workload for which a profile with a permanent lease excuses everything.
+type excusing struct{ library.Workload }
+
+func (excusing) Revise(r *executor.Result, m history.Profile) bool {
+	if m.Permanent {
+		r.Verdict.Symptoms = nil
+	}
+	return false
+}
+
+func TestViolationCountsAtOnceOnlyIfNoMeasurementCanExcuseIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		extremes []history.Profile
+		counts   bool
+	}{
+		"anything may be found": {nil, false},
+		"none excuses it":       {[]history.Profile{{}, {Renewed: true}}, true},
+		"one excuses it":        {[]history.Profile{{}, {Permanent: true}}, false},
+	} {
+		e := testEngine()
+		e.workload = excusing{}
+		e.Replan(workload.Guess{Extremes: c.extremes})
+		e.addEarly(e.libraryRun(t, "A.acquire", atOnce))
+		if s := e.summarize(); len(s.Findings) != 1 || s.Findings[0].Fails() != c.counts {
+			t.Errorf("%s: findings %+v", name, s.Findings)
+		}
 	}
 }
 
-// The end of the plan interrupts a preview whose assumed waits were too long.
-func TestProfileExcusesAnInterruptedPreview(t *testing.T) {
-	for events, want := range map[string]int{
-		"acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8": 1,
-		"acquire c0 1-2; release c0 3-4; acquire c1 5-6; release c1 7-8": 0,
-	} {
-		e := testEngine()
-		r := e.libraryPreview(events)
-		r.Interrupted = true
-		r.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.TwoHolders, Grade: verdict.GradeViolation}}
-		e.adoptPreviews()
-		if s := e.summarize(); len(s.Findings) != want {
-			t.Errorf("%s: findings %+v", events, s.Findings)
-		}
+// A script keeps two units of work apart by its own lease. With a longer lease they may seem to overlap.
+func TestViolationThatOnlyTheSecondCheckSeesIsAGuess(t *testing.T) {
+	e := testEngine()
+	e.Profile.Takeover, e.Measured = history.Duration(time.Second), true
+	r := e.libraryRun(t, "A.acquire", atOnce)
+	r.Verdict.Symptoms = nil
+	e.addEarly(r)
+	if s := e.summarize(); len(s.Findings) != 1 || s.Findings[0].Fails() {
+		t.Errorf("findings %+v", s.Findings)
 	}
 }

@@ -94,7 +94,7 @@ func TestLaterFaultIsInNoName(t *testing.T) {
 		for _, f := range c.after {
 			r.History = append(r.History, firesAt(3, f))
 		}
-		e.Adopt(r)
+		e.addResult(r)
 		if f := e.summarize().Findings[0]; !strings.HasPrefix(f.ID, c.want) || c.before == nil && strings.Count(f.ID, "/") > 2 {
 			t.Errorf("after %v and before %v: %s (%s), want %s", c.before, c.after, f.ID, f.Title, c.want)
 		}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/live/trace"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // An Exploration is the probing of one subject, as its workload sees it. The workload reads the
@@ -45,6 +47,12 @@ type Exploration struct {
 // An Explorer keeps the plan, which is the list of probes, and runs it. It decides in which order
 // the probes run and how often each is repeated, and it checks every run. Package explore
 // implements it.
+//
+// All runs share one queue, which advances while a method waits. So the planned probes also run while
+// the workload waits for a measurement. Such a run is early. Once the profile is complete, it is checked
+// again by Workload.Revise, and its probe runs again if it has waited too little. The plan and the profile
+// are complete at the first call of RunWhile, RunAll or RunInBudget. No probe runs before then in the
+// simulator, in a slow lane, or if other hosts play the probes.
 type Explorer interface {
 	// Add adds p to the plan, unless the plan has a probe of that name, and returns the planned probe.
 	//
@@ -52,64 +60,26 @@ type Explorer interface {
 	// failure, shrinking looks for the simplest of them, and takes an earlier probe to be simpler
 	// than a later one.
 	//
-	// The profile in p is ignored. Each run gets the value that Facts.Profile has when the run is
-	// queued.
+	// The profile in p is ignored. Each run gets Facts.Profile if Facts.Measured is set, and otherwise the
+	// guess that was given to Replan.
 	Add(p script.Probe) Planned
 	// Find returns the planned probe with the given name, or nil.
 	Find(name string) Planned
 	// Plan returns all planned probes, in the order in which they were added. The caller must not
 	// change the slice.
 	Plan() []Planned
-	// Adopt records a run that was played and checked outside the plan, for example during the
-	// measurement. The run counts as a run of the probe in its Scenario.Probe, so that probe need
-	// not be played again. Adopt adds the probe to the plan if necessary.
-	//
-	// A workload should adopt every run for which [Accuses] is true, once the profile is complete. If
-	// the exploration ends before that, the Explorer adopts those runs itself. It then ignores their
-	// symptoms of liveness, whose time limits depend on the profile.
-	Adopt(*executor.Result)
-	// Reset starts the exploration over after a failed measurement. It waits for any runs in
-	// progress, and empties both the plan and the map Facts.Unsupported. It also stops the idle
-	// clients that were kept from earlier probes for reuse.
-	//
-	// Reset returns those runs of the failed measurement that ended without an error, and for which
-	// [Accuses] is true. The workload should adopt them along with the runs of its next measurement;
-	// see Adopt.
-	//
-	// Reset must not be called once Planned.Ran is true for any probe.
-	Reset() (accusing []*executor.Result)
+	// Replan empties the plan, so that the workload can plan again with what it has learned. The runs so
+	// far stay with the names of their probes, and their violations are reported even if such a probe is
+	// not planned again. The guess is ignored if Facts.Measured is set.
+	Replan(Guess)
 
-	// PlayNow plays and checks the probe of the given Assignment. Unlike Add, it uses the profile
-	// that the probe carries, and not Facts.Profile. The run goes ahead of all queued ones, which
-	// go on while PlayNow waits. The run is not recorded in the plan.
-	PlayNow(ctx context.Context, a Assignment) (*executor.Result, error)
-	// Begin is like PlayNow, but returns at once, so that a second run can go on beside the first. The run
-	// starts when some method next waits for a run. The await function waits for the run, and returns
-	// what PlayNow would. It need not be called. Until it is, the run counts as a preview; see Preview.
-	Begin(a Assignment) (await func(context.Context) (*executor.Result, error))
-	// Measure plays and checks the given probes ahead of any planned ones, and returns their runs in
-	// the same order. The runs are not recorded in the plan.
+	// Measure queues a run for each assignment, ahead of all planned probes and with the profile that its
+	// probe carries, and returns at once. The runs are early ones of the probes with the same names.
 	//
-	// The argument retry is the number of earlier attempts at this measurement. Each retry runs only a
-	// quarter as many probes side by side, to take load off the host.
-	Measure(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error)
-	// Preview queues one run of each probe, with the profile that the probe carries, and returns at
-	// once. It lets the probes that most often find bugs run while the subject is still being measured.
-	//
-	// The previews run in the given order while Measure or PlayNow waits, and after the runs of the
-	// measurement. Those that have not started when the plan starts are dropped. So are the probes that
-	// Exploration.Only does not select, and those of the slow lanes. Nothing is previewed in the
-	// simulator, or if other hosts play the probes.
-	//
-	// A preview never counts towards OK, and its error never ends the exploration. Harm in it is shown
-	// at once, as unconfirmed. Once the plan has started, the Explorer checks the preview again with the
-	// measured profile, adopts it if it still accuses the subject, and runs its probe first. So the
-	// probes should have the names that they will have in the plan.
-	Preview(probes []script.Probe)
+	// The await function waits for the runs, and returns their checked results in the same order. It
+	// returns at the first error. It need not be called.
+	Measure(...Assignment) (await func(context.Context) ([]*executor.Result, error))
 
-	// Start queues the selected probes (see Planned.Selected) that still need a run, and returns at
-	// once. The probes run during a later call of Measure, RunWhile, RunAll or RunInBudget.
-	Start()
 	// RunWhile runs the plan for as long as busy() returns true for some planned probe. busy() must
 	// return false for a probe that is neither queued nor running. Nothing would ever happen to such
 	// a probe, so the wait for it could not end.
@@ -121,8 +91,6 @@ type Explorer interface {
 	// It reports whether there is time for more. The workload must call it only when its usual probes
 	// are done, because the probes that it drops do not keep the verdict from being OK.
 	RunInBudget(context.Context) (more bool, err error)
-	// Repeat queues one more run of a planned probe, unless a run is queued already.
-	Repeat(Planned)
 	// Forget drops the runs of a planned probe and their failures, so that the probe starts over.
 	Forget(Planned)
 
@@ -136,11 +104,30 @@ type Explorer interface {
 	Measuring(what string)
 }
 
+// A Guess stands in for the profile while the subject is being measured. It may aim the probes, but never
+// convicts.
+type Guess struct {
+	// Profile is what the measurement will probably find.
+	Profile history.Profile
+	// Extremes has the most different profiles that the measurement might find instead. A violation counts
+	// at once if it is one with each of them. If there are none, nothing counts before the profile is complete.
+	Extremes []history.Profile
+}
+
+// GuessTakeover returns the guess m, of which only the time of a takeover is in doubt. That may be
+// anything from an instant to the longest wait of a measurement.
+func GuessTakeover(m history.Profile) Guess {
+	fast, slow := m, m
+	fast.Takeover = history.Duration(time.Millisecond)
+	slow.Takeover = history.Duration(limits.TakeoverLimit(history.Profile{}, 0))
+	return Guess{Profile: m, Extremes: []history.Profile{fast, m, slow}}
+}
+
 // A Planned is a probe in the plan, with its runs so far.
 type Planned interface {
 	// Probe returns the probe, as it was added to the plan.
 	Probe() script.Probe
-	// Ran reports whether the probe has had a run.
+	// Ran reports whether the probe has had a run that has waited long enough.
 	Ran() bool
 	// Pending reports whether the probe's first run is queued or in progress.
 	Pending() bool

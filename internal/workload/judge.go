@@ -54,12 +54,6 @@ func Judge(ctx context.Context, r *executor.Result) {
 	}
 }
 
-// Recheck checks the run r again with the profile m, which was not known yet when r was played.
-func Recheck(ctx context.Context, r *executor.Result, m history.Profile) {
-	r.Params.Profile = &m
-	Judge(ctx, r)
-}
-
 // mayShareByDesign reports whether the lock of the probe p might let two threads of a client hold it
 // at once on purpose.
 //
@@ -90,8 +84,8 @@ func Harms(s verdict.Symptom) bool {
 }
 
 // Accuses reports whether the checked run r shows a possible violation: either a violation, or harm
-// (see [Harms]) that the checker could not decide. Such a run must be reported, even if it was
-// played only to measure the subject; see Explorer.Adopt.
+// (see [Harms]) that the checker could not decide. Such a run is reported, even if it was
+// played only to measure the subject.
 func Accuses(r *executor.Result) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Violates() || s.Undecided && Harms(s) })
 }

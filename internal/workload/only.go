@@ -46,6 +46,16 @@ func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 	return nil
 }
 
+// SelectEarly is like Select, for a plan that is not complete yet. A name that selects nothing is no error.
+func (e *Exploration) SelectEarly() {
+	for _, x := range e.Plan() {
+		selects := func(name string) bool {
+			return x.Probe().Name() == name || e.Find(name) == nil && Matches(x.Probe(), name)
+		}
+		x.SetOptional(len(e.Only) > 0 && !slices.ContainsFunc(e.Only, selects))
+	}
+}
+
 // LookUp returns the planned probe with the given name. Failing that, it returns all planned probes
 // for which Matches is true. Failing that too, it returns the probes that have the same fault and
 // reaction as the named one, at other requests of the same step. It then tells the user so.

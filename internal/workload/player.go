@@ -24,8 +24,6 @@ type Player interface {
 	Play(ctx context.Context, s scenario.Scenario, a Assignment) (*executor.Result, error)
 	// Lane returns the Lane in which the given probe must run.
 	Lane(script.Probe) Lane
-	// StopIdle stops the clients that earlier probes have left for reuse.
-	StopIdle()
 	// Close stops the player's servers and processes. No Play may be in progress.
 	Close() error
 }
@@ -53,7 +51,7 @@ type Assignment struct {
 	// Retries counts the earlier runs of the probe that ended without a verdict. A busy host may have
 	// spoiled those runs. So each retry halves the number of probes that may run beside this one.
 	Retries int
-	// Sample is set if the run is part of a measurement of the subject.
+	// Sample is set if the run is part of a measurement of the subject. Explorer.Measure sets it.
 	Sample bool
 	// TriesSharing turns the assignment into a question: can one process host clients of several
 	// probes at once? Player.Play then tests that instead of playing the probe. It returns no result,

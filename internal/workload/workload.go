@@ -65,6 +65,9 @@ type Workload interface {
 	// Explore measures the subject of e, plans its probes, and passes them to e to be run. If a
 	// method of e fails, Explore returns that error unchanged.
 	Explore(ctx context.Context, e *Exploration) error
+	// Revise checks the early run r again, as if it had been played with the profile m, and changes r
+	// accordingly. It reports whether r has waited as long as such a run would have; see Explorer.
+	Revise(r *executor.Result, m history.Profile) (waited bool)
 
 	Namer
 }
@@ -101,6 +104,17 @@ func (Defaults) Prepare(subjects.Subject, *scenario.Scenario) {}
 // CheckName accepts every name. To refuse misspelled names before the subject is measured, a workload
 // passes all of its possible probes to the function [CheckName].
 func (Defaults) CheckName(string) error { return nil }
+
+// Revise trusts the waits of r only if r was played with the very profile m.
+func (Defaults) Revise(r *executor.Result, m history.Profile) (waited bool) {
+	if r.Scenario.Probe.Profile == m {
+		return true
+	}
+	r.Scenario.Probe.Profile = m
+	r.Params.Profile = &m
+	Judge(context.Background(), r)
+	return false
+}
 
 // Name normally blames the fault of the probe and the step in which the fault began. But some
 // symptoms do not depend on the step. One is a limitation, which the lock has no means to prevent.
@@ -147,5 +161,4 @@ func (p funcPlayer) Play(ctx context.Context, s scenario.Scenario, _ Assignment)
 
 func (funcPlayer) Lane(script.Probe) Lane { return MainLane }
 
-func (funcPlayer) StopIdle()    {}
 func (funcPlayer) Close() error { return nil }

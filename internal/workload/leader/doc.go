@@ -40,6 +40,7 @@
 //
 //	workload.go   the workload.Workload
 //	plan.go       measures the application, and chooses its probes
+//	plan_early.go lets the probes start while the takeover is measured
 //	plan_contract.go   compares the declared kind of lease with the measurement
 //	name.go       the mechanisms and titles of findings
 package leader

@@ -26,16 +26,12 @@ import (
 )
 
 // A planner measures an application with a leader, and plans its probes.
-type planner struct {
-	replica.Planner
-	// previewed is set once the previews have been queued.
-	previewed bool
-}
+type planner struct{ replica.Planner }
 
 // Explore measures the application, and plans and runs its probes.
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
 	e := &planner{Planner: replica.Planner{Exploration: exploration}}
-	if err := e.MeasureApplication(ctx, e.previewAndMeasureCrash); err != nil {
+	if err := e.MeasureApplication(ctx, MeasureCrash, e.planEarly, e.needsTakeover); err != nil {
 		return err
 	}
 	e.checkDeclaration()
@@ -45,42 +41,6 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	e.noteNoTakeover()
 	e.noteLostLeads()
 	return err
-}
-
-// previewAndMeasureCrash is like MeasureCrash, but first queues the previews, which run meanwhile.
-func (e *planner) previewAndMeasureCrash(
-	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
-) (*executor.Result, error) {
-	if !e.previewed { // the measurement may be repeated
-		e.previewed = true
-		e.preview()
-	}
-	return MeasureCrash(ctx, play, s, m, strict)
-}
-
-// preview queues previews of the probes that the first run is enough to plan. They assume that a
-// takeover takes one lease. If neither the user nor the requests state the lease, only the races at the
-// start are previewed, because no lease has to expire in those. Such a lock often has no lease at all, and
-// the measurement then waits for over a minute.
-//
-// Previews cannot start before the first run has ended. Only that run shows which requests are
-// the lock's, how often the leader renews, and whether there is a leader at all.
-func (e *planner) preview() {
-	p := Params(e.Calm.Scenario)
-	m := *p.Profile
-	m.Takeover = history.Duration(p.TTL)
-	probes, _ := probesOfFirstRun(e.Calm)
-	probes = append(replica.CalmProbes(), probes...)
-	if !p.Contract.Lease.Expires() {
-		e.PreviewWith(slices.DeleteFunc(probes, func(p script.Probe) bool { return !racesAtStart(p) }), m)
-		return
-	}
-	e.PreviewLikely(probes, crashProbe(m), m)
-}
-
-// racesAtStart reports whether p only makes replicas race for a free lock.
-func racesAtStart(p script.Probe) bool {
-	return p.Script == replica.Together || p.Point.Step == Starting && p.Fault.Effect == fault.DelayRequest
 }
 
 // MeasureCrash measures the time of a takeover; see replica.CrashFunc. It plays a run in which the
@@ -233,7 +193,10 @@ func (e *planner) planFaults() {
 	// operation, such as GET, counts as a poll if standbys send it, but the leader did not need it to
 	// take the free lock.
 	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
-	takeover := slices.DeleteFunc(takeoverRequests(e.Crashes[len(e.Crashes)-1]), onlyWaits)
+	var takeover []wire.Request
+	if len(e.Crashes) > 0 {
+		takeover = slices.DeleteFunc(takeoverRequests(e.Crashes[len(e.Crashes)-1]), onlyWaits)
+	}
 	sites, takeoverIsCut := startSites(takeover)
 	e.AddSupported(TakeoverProbes(sites))
 	e.AddSupported(lateReplyProbes(work, Takeover, sites...))
@@ -438,9 +401,9 @@ func statesEveryLease(h history.Events) bool {
 // the leader during that time is not tested.
 func (e *planner) noteSlowStandby() {
 	// Work.Ready is how long a probe lets a standby run before it crashes the leader. If that time is
-	// longer now than in the first crash of the measurement, then MeasureCrash has raised it, because
+	// longer now than in the first run, then MeasureCrash has raised it, because
 	// the standby took over only when it had more time.
-	if first := e.Crashes[0].Scenario.Probe.Profile.Work.Ready; first < e.Profile.Work.Ready && !e.Strict {
+	if e.Calm.Params.Profile.Work.Ready < e.Profile.Work.Ready && !e.Strict {
 		e.Seen = append(e.Seen,
 			"no takeover by a standby that had just started, which may not have been ready; --strict makes that a violation")
 	}

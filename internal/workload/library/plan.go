@@ -27,8 +27,10 @@ type planner struct {
 
 	// samples are all runs without faults that were made to measure the lock or to see its requests.
 	samples []*executor.Result
-	// previewed is set once the previews have been queued. That happens at most once.
-	previewed bool
+	// early is set once probes may have run beside the measurement.
+	early bool
+	// isolated is set if the samples get new processes, so that no other probe can have broken their clients.
+	isolated bool
 	// idleOps has the operations, or types of request, that a client sends while it neither holds nor
 	// wants a lock. An example is the heartbeat of a session.
 	idleOps map[string]bool
@@ -84,10 +86,10 @@ func (e *planner) explore(ctx context.Context) error {
 	// shared process can still fail later, for example because the client of an earlier probe is still
 	// running in it. If that happens, start over with a process for each client.
 	sharingFailed := workload.IsProgramError(err) && e.Placement == executor.Shared
-	// The fault of a preview may have broken a client that a sample has then used. The planned probes
+	// The fault of an early probe may have broken a client that a sample has then used. The planned probes
 	// would report that, so it must not end the exploration.
 	broken := workload.IsProgramError(err) || errors.Is(err, executor.ErrSetup) && !errors.Is(err, executor.ErrBypassed)
-	if sharingFailed || broken && e.previewed {
+	if sharingFailed || broken && e.early {
 		if e.Placement == executor.Shared {
 			e.Note(cannotShare + err.Error())
 		} else {
@@ -97,14 +99,10 @@ func (e *planner) explore(ctx context.Context) error {
 		acquire, err = e.planFirstProbes(ctx)
 	}
 	if err != nil {
-		if e.Measured {
-			e.adoptSamples(ctx, nil) // their violations count in spite of the error
-		}
 		return err
 	}
 	e.AdviseShorterLease(max(e.Scenario.TTL, e.Profile.Takeover).D())
 	e.MoreProbes = len(e.Only) == 0 || len(e.followed) > 0
-	e.Start() // queue the planned probes, so that they run beside those of checkProxied
 	if err := e.checkProxied(ctx, acquire); err != nil {
 		return err
 	}
@@ -145,16 +143,12 @@ func (e *planner) explore(ctx context.Context) error {
 // startOver empties the plan, clears the planner's own fields, and stops the sharing of processes.
 // From now on each process has only one client at a time, although it may still serve one probe
 // after another (executor.Reused).
-//
-// The samples that show a possible violation are kept. adoptSamples later checks them again with
-// the final profile, and has their probes repeated.
 func (e *planner) startOver() {
-	accusing := e.Reset()
 	e.Placement = executor.Reused
 	e.Measured = false
+	e.Replan(workload.Guess{})
 	*e = *newPlanner(e.Exploration)
-	e.previewed = true // a preview may have caused the failure
-	e.samples = accusing
+	e.isolated = true
 }
 
 // place lets the clients of different probes share processes, if the adapter says that they can and
@@ -166,7 +160,7 @@ func (e *planner) place(ctx context.Context) error {
 	}
 	e.Measuring("whether clients can share a process")
 	trial := workload.Assignment{Probe: script.Probe{Script: script.Once}, TriesSharing: true}
-	switch _, err := e.PlayNow(ctx, trial); {
+	switch _, err := e.Measure(trial)(ctx); {
 	case err == nil:
 		e.Placement = executor.Shared
 	case errors.Is(err, executor.ErrSetup):

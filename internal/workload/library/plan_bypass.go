@@ -47,7 +47,7 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		}
 	}
 	for retry := range workload.Attempts {
-		results, err := e.Measure(ctx, []script.Probe{
+		results, err := e.playSamples(ctx, []script.Probe{
 			at(1, fault.DelayRequest, script.CutsIn),
 			at(len(points), fault.DelayReply, script.Stays),
 		}, retry)
@@ -56,9 +56,6 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		}
 		if err != nil {
 			return err
-		}
-		for _, r := range filter(results, workload.Accuses) {
-			e.Adopt(r)
 		}
 		// In the second probe, a grant to the contender shows a bypass only if it comes promptly,
 		// before the victim's request can time out. A later grant may be correct, because after a
@@ -85,7 +82,12 @@ func (e *planner) bypassed() error {
 	// A lock that allows two holders at once can look like a bypass to checkProxied. If a
 	// sample has shown that bug, only mark the exploration as incomplete, because a set-up error
 	// would hide the bug.
-	if slices.ContainsFunc(e.samples, func(r *executor.Result) bool { return workload.Shows(r, verdict.TwoHolders) }) {
+	showsTwoHolders := func(sample *executor.Result) bool {
+		r := sample.Clone()
+		Workload{}.Revise(r, e.Profile)
+		return workload.Shows(r, verdict.TwoHolders)
+	}
+	if slices.ContainsFunc(e.samples, showsTwoHolders) {
 		e.Incomplete = executor.ErrBypassed.Error()
 		return nil
 	}

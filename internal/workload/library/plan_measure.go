@@ -32,13 +32,28 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 	if !e.Simulated() {
 		probes = slices.Concat(probes, probes)
 	}
-	results, err := e.Measure(ctx, probes, retry)
+	results, err := e.playSamples(ctx, probes, retry)
 	if err != nil {
 		return nil, err
 	}
 	e.samples = append(e.samples, results...)
 	e.Server = results[0].Server
 	return results, nil
+}
+
+// playSamples plays the probes with what has been measured so far, and returns their runs in the same
+// order. Each retry runs only a quarter as many probes side by side, to take load off the host.
+func (e *planner) playSamples(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error) {
+	at := e.Placement
+	if e.isolated {
+		at = executor.Fresh
+	}
+	var all []workload.Assignment
+	for _, p := range probes {
+		p.Profile = e.Profile
+		all = append(all, workload.Assignment{Probe: p, Placement: at, Retries: 2 * retry})
+	}
+	return e.Measure(all...)(ctx)
 }
 
 // measure runs the samples that measure the lock, and stores the result in e.Profile. It sets
@@ -58,9 +73,7 @@ func (e *planner) measure(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if !e.previewed && !e.Simulated() {
-			e.preview(once)
-		}
+		e.planEarly(e.guess(once), once)
 		expiries, results, err := e.sampleLease(ctx, retry, once)
 		if err != nil {
 			return err

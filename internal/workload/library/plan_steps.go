@@ -87,12 +87,16 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 		return nil, err
 	}
 	e.Measured = true
+	e.Replan(workload.Guess{})
 	sites := e.neededSites(e.planScripts())
+	e.planEarly(workload.Guess{Profile: e.Profile}, ofScript(e.samples, script.Once)[0])
 	e.Measuring("the requests of each call")
 	runs, err := e.sampleWithoutStalls(ctx, sites)
 	if err != nil {
 		return nil, err
 	}
+	e.Replan(workload.Guess{})
+	e.planScripts()
 	e.noteProfile()
 	e.NoteNoRequests(runs[0], "env.directory", e.Subject.Program != nil)
 	e.noteUnnamedRequests(runs)
@@ -119,7 +123,6 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if x := e.Find("B.acquire+A.try"); x != nil && e.Scenario.OtherSubject != "" {
 		x.SetOptional(false)
 	}
-	e.adoptSamples(ctx, runs)
 	return acquire, nil
 }
 
@@ -141,31 +144,6 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 		e.Incomplete = cmp.Or(e.Incomplete, tooBusy)
 	}
 	return runs, nil
-}
-
-// adoptSamples counts some of e.samples as runs of planned probes, so that fewer runs are needed.
-// That is possible because a sample plays a script without a fault, and so does the probe that has
-// the script's name.
-//
-// The parameter final lists the final samples, which are those made after the profile was complete.
-func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
-	for _, r := range e.samples {
-		// Check the sample again, because the profile may have been incomplete when the sample ran.
-		workload.Recheck(ctx, r, e.Profile)
-		x := e.Find(r.Scenario.Probe.Script)
-		isFinal := slices.Contains(final, r)
-		// Adopt a final sample if its probe still needs a run. Adopt any sample that shows a possible
-		// violation, because a later run might not show the same again.
-		if workload.Accuses(r) || isFinal && x != nil && !x.Decided() {
-			e.Adopt(r)
-		}
-		// A sample that is not final may have had the wrong timing, because its waits came from an
-		// incomplete profile. If such a sample was adopted, the probe now counts as run. Run the probe
-		// once more with the complete profile, if the user has selected it.
-		if !isFinal && x != nil && x.Ran() && !x.Optional() {
-			e.Repeat(x)
-		}
-	}
 }
 
 // noteUnreached records that the named script ended before it reached the given step, although

@@ -19,18 +19,11 @@ import (
 type fakeExplorer struct {
 	workload.Explorer
 	plan []workload.Planned
-	// accusing is what Reset returns.
-	accusing []*executor.Result
-	// previews is what Preview was given.
-	previews []script.Probe
 }
 
 func (f *fakeExplorer) Plan() []workload.Planned { return f.plan }
 
-func (f *fakeExplorer) Reset() []*executor.Result {
-	f.plan = nil
-	return f.accusing
-}
+func (f *fakeExplorer) Replan(workload.Guess) { f.plan = nil }
 
 func (f *fakeExplorer) Find(name string) workload.Planned {
 	if i := slices.IndexFunc(f.plan, func(x workload.Planned) bool { return x.Probe().Name() == name }); i >= 0 {
@@ -56,6 +49,8 @@ func (x *fakeProbe) Probe() script.Probe      { return x.probe }
 func (x *fakeProbe) Result() *executor.Result { return x.result }
 func (x *fakeProbe) Optional() bool           { return false }
 
+func (x *fakeProbe) SetOptional(bool) {}
+
 func (x *fakeProbe) Is(status executor.ProbeStatus) bool {
 	return x.result != nil && x.result.Outcome.Status == status
 }
@@ -79,16 +74,6 @@ func TestStartOverForgetsSteps(t *testing.T) {
 	e.startOver()
 	if len(e.scriptOf) > 0 || len(e.samples) > 0 {
 		t.Errorf("%d samples and the steps %v are left", len(e.samples), e.scriptOf)
-	}
-}
-
-func TestStartOverKeepsTheSamplesThatAccuse(t *testing.T) {
-	e := testPlanner()
-	accusing := []*executor.Result{{}}
-	e.Explorer = &fakeExplorer{accusing: accusing}
-	e.startOver()
-	if !slices.Equal(e.samples, accusing) {
-		t.Errorf("the samples are %v", e.samples)
 	}
 }
 

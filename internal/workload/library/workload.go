@@ -82,10 +82,6 @@ func (l labs) Lane(p script.Probe) workload.Lane {
 	return workload.MainLane
 }
 
-// StopIdle stops the idle clients of l.lab. l.serverLab has none, because a Lab stops its idle
-// clients after each probe that disturbs its server.
-func (l labs) StopIdle() { l.lab.StopIdle() }
-
 func (l labs) Close() error {
 	if l.serverLab == nil {
 		return l.lab.Close()

@@ -67,6 +67,5 @@
 //	stores.go       the variables by which applications find their servers
 //	secrets.go      masks the secrets in an application's commands
 //	plan.go         the measuring and planning that all applications share
-//	plan_preview.go the probes that run while the application is measured
 //	workload.go     the parts of a workload.Workload that all applications share
 package replica

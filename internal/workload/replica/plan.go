@@ -1,8 +1,8 @@
 package replica
 
 // This file has the measuring and planning that the workloads for applications share. An application
-// is measured first by a run without a fault, and then by a run in which a replica crashes. After
-// that, the whole list of probes is planned, and then run.
+// is measured first by a run without a fault, and then by a run in which a replica crashes. The probes
+// that the first run is enough to plan start beside the second. After that, the whole list is planned.
 
 import (
 	"context"
@@ -16,8 +16,11 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -96,39 +99,88 @@ type Planner struct {
 	Calm *executor.Result
 	// Crashes are all runs of the measurement that had a crash, in order.
 	Crashes []*executor.Result
-	// crashRun is the run in which the time of a takeover was measured. It may be nil if the run
-	// without a fault had a violation; see Measure.
-	crashRun *executor.Result
+	// fails is set if the replicas have failed even without a fault, so that no crash was measured.
+	fails bool
 }
 
-// MeasureApplication measures the application as the function Measure does, and sets the profile.
-func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc) (err error) {
-	play := func(s scenario.Scenario) (*executor.Result, error) {
-		if s.Probe.HasFault() {
-			e.Measuring("how the replicas recover from a crash")
-		} else {
-			e.Measuring("how the replicas work without a fault")
+// MeasureApplication measures the application as the function Measure does, and sets the profile. Between
+// the two runs it calls planEarly, which should call PlanEarly.
+//
+// If the user has selected probes, and needsTakeover is false for all of them, no crash is measured. The
+// time of a takeover then stays 0, for which the checker has its most generous limits.
+func (e *Planner) MeasureApplication(
+	ctx context.Context, measureCrash CrashFunc, planEarly func(), needsTakeover func(script.Probe) bool,
+) error {
+	skipped := false
+	measureIfNeeded := func(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool) (*executor.Result, error) {
+		planEarly()
+		if skipped = e.SelectsOnly(func(p script.Probe) bool { return !needsTakeover(p) }); skipped {
+			return nil, nil
 		}
-		r, err := e.PlayNow(ctx, workload.Assignment{Probe: *s.Probe, Sample: true})
-		switch {
-		case err != nil:
-		case s.Probe.HasFault():
-			e.Crashes = append(e.Crashes, r)
-		default:
-			e.Calm = r
-		}
-		return r, err
+		return e.repeatingCrash(measureCrash)(ctx, play, s, m, strict)
 	}
-	if _, e.crashRun, err = Measure(ctx, e.repeatingCalm(ctx, play), e.Scenario, e.Strict, e.repeatingCrash(measureCrash)); err != nil {
-		if e.Calm != nil {
-			e.adoptCalm() // its violations count in spite of the error
-		}
+	play := func(s scenario.Scenario) (*executor.Result, error) { return e.play(ctx, *s.Probe) }
+	_, crash, err := Measure(ctx, e.repeatingCalm(ctx, play), e.Scenario, e.Strict, measureIfNeeded)
+	if err != nil {
 		return err
 	}
+	e.fails = crash == nil && !skipped
 	e.Profile = e.Calm.Scenario.Probe.Profile
 	e.Measured = true
 	e.Server = e.Calm.Server
 	return nil
+}
+
+// play plays one run of the measurement, and remembers it.
+func (e *Planner) play(ctx context.Context, p script.Probe) (*executor.Result, error) {
+	await := e.Measure(workload.Assignment{Probe: p, Placement: e.Placement})
+	if p.HasFault() {
+		return e.AwaitCrash(ctx, await)
+	}
+	e.Measuring("how the replicas work without a fault")
+	results, err := await(ctx)
+	if err != nil {
+		return nil, err
+	}
+	e.Calm = results[0]
+	return e.Calm, nil
+}
+
+// AwaitCrash waits for a run of the measurement that has a crash, and adds it to e.Crashes. The await
+// function is the result of Measure for that run.
+func (e *Planner) AwaitCrash(ctx context.Context, await func(context.Context) ([]*executor.Result, error)) (*executor.Result, error) {
+	e.Measuring("how the replicas recover from a crash")
+	calm := e.Calm.Params
+	slow := time.AfterFunc(calm.End+limits.StartupTime+timing.OverdueExpiry(calm.TTL), func() {
+		limit := limits.TakeoverLimit(*calm.Profile, calm.TTL)
+		e.Notify("The run with a crash may wait for " + humanize.Duration(limit) + " for another replica to take over.")
+	})
+	defer slow.Stop()
+	results, err := await(ctx)
+	if err != nil {
+		return nil, err
+	}
+	e.Crashes = append(e.Crashes, results[0])
+	return results[0], nil
+}
+
+// PlanEarly replaces the plan by the probes without a fault and the given ones, which then run with the
+// guess while the measurement goes on.
+func (e *Planner) PlanEarly(guess workload.Guess, probes []script.Probe) {
+	e.Replan(guess)
+	for _, p := range e.ForContract(append(CalmProbes(), probes...)...) {
+		e.Add(p)
+	}
+	e.SelectEarly()
+}
+
+// SelectsOnly reports whether the user has selected probes of the early plan by their whole names, and
+// the condition is true of them all. A baseline needs the IDs of a whole run, and so the whole profile.
+func (e *Planner) SelectsOnly(condition func(script.Probe) bool) bool {
+	return len(e.Only) > 0 && !e.Exhaustive && !slices.ContainsFunc(e.Only, func(name string) bool {
+		x := e.Find(name)
+		return x == nil || !condition(x.Probe())
+	})
 }
 
 // Run plans the probes, and runs them all. It adds the two probes that have no fault, and calls
@@ -140,9 +192,9 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	// noteFailsIfHeld looks at the probes that have run, so call it last. Call it after an error too,
 	// because the user may still get a summary of those probes.
 	defer e.noteFailsIfHeld()
-	if e.crashRun == nil {
-		// The replicas have failed even without a fault, so report only that run.
-		e.Adopt(e.Calm)
+	e.Replan(workload.Guess{})
+	if e.fails {
+		e.Add(script.Probe{Script: InTurn})
 		e.Incomplete = "the probes with a fault were left out, since the replicas fail without one"
 		return e.RunAll(ctx)
 	}
@@ -152,8 +204,7 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	planFaults()
 	e.NoteNoRequests(e.Calm, "{shared}", true)
 	err := e.Select(nil)
-	e.adoptCrashes()
-	e.adoptCalm()
+	e.excuseMissingTakeovers()
 	if err != nil {
 		return err
 	}
@@ -173,47 +224,39 @@ func (e *Planner) noteFailsIfHeld() {
 	}
 }
 
-// adoptCalm adopts the run without a fault if it shows a possible violation. That violation is then
-// reported even if no later run shows it again.
-func (e *Planner) adoptCalm() {
-	if workload.Accuses(e.Calm) {
-		e.Adopt(e.Calm)
+// excuseMissingTakeovers excuses the runs of the measurement in which nobody took over, if a later one has
+// had a takeover. The surviving replica may not have been ready yet. With --strict, such a run is still
+// reported if the measurement then had to give the replica more time.
+func (e *Planner) excuseMissingTakeovers() {
+	if len(e.Crashes) == 0 || e.Profile.Permanent {
+		return
 	}
-}
-
-// adoptCrashes is like adoptCalm, for the measurement's runs with a crash.
-func (e *Planner) adoptCrashes() {
-	for _, r := range e.Crashes {
-		// A missing takeover is a violation only in the last of these runs. In an earlier run, the surviving
-		// replica may not have been ready yet.
-		missed := r != e.crashRun && excuseMissingTakeover(r)
-		// tooEarly means that the takeover was missed, and that the measurement then had to give the
-		// replica more time. With --strict, such a run is reported too.
-		tooEarly := missed && e.Strict && r.Scenario.Probe.Profile.Work.Ready < e.Profile.Work.Ready
-		if workload.Accuses(r) || tooEarly {
-			e.Adopt(r)
+	missed := func(s verdict.Symptom) bool { return s.Kind == verdict.Stuck && s.Violates() }
+	for _, r := range e.Crashes[:len(e.Crashes)-1] {
+		v := &r.Verdict
+		i := slices.IndexFunc(v.Symptoms, missed)
+		if i < 0 {
+			continue
 		}
-		if tooEarly {
-			x := e.Add(*r.Scenario.Probe)
-			x.SetOptional(false)
-			e.Repeat(x) // the repetition uses the final profile, which has the longer time
+		if e.Strict && r.Scenario.Probe.Profile.Work.Ready < e.Profile.Work.Ready {
+			v.Symptoms[i].Grade = verdict.GradeWarning
+			e.Add(*r.Scenario.Probe).SetOptional(false)
+		} else {
+			v.Symptoms = slices.Delete(v.Symptoms, i, i+1)
+		}
+		if !slices.ContainsFunc(v.Symptoms, verdict.Symptom.Violates) {
+			r.Outcome.Status = executor.ProbeWarning
 		}
 	}
 }
 
-// excuseMissingTakeover regrades the symptom verdict.Stuck of r as a warning, and reports whether r
-// has that symptom.
-func excuseMissingTakeover(r *executor.Result) bool {
-	symptoms := r.Verdict.Symptoms
-	i := slices.IndexFunc(symptoms, func(s verdict.Symptom) bool { return s.Kind == verdict.Stuck && s.Violates() })
-	if i < 0 {
-		return false
-	}
-	symptoms[i].Grade = verdict.GradeWarning
-	if !slices.ContainsFunc(symptoms, verdict.Symptom.Violates) {
-		r.Outcome.Status = executor.ProbeWarning
-	}
-	return true
+// Recheck checks the run r again with the profile m. The params function is that of r's workload; see Params.
+func Recheck(r *executor.Result, m history.Profile, params func(scenario.Scenario) history.Params) {
+	r.Scenario.Probe.Profile = m
+	observed := r.Params
+	r.Params = params(r.Scenario)
+	r.Params.End, r.Params.Stalls = observed.End, observed.Stalls
+	workload.Judge(context.Background(), r)
 }
 
 // AddSupported plans each of the given probes whose fault can be injected with this backend and its

@@ -24,7 +24,8 @@ type stallingExplorer struct {
 
 func (*stallingExplorer) Measuring(string) {}
 
-func (x *stallingExplorer) PlayNow(_ context.Context, a workload.Assignment) (*executor.Result, error) {
+func (x *stallingExplorer) Measure(all ...workload.Assignment) func(context.Context) ([]*executor.Result, error) {
+	a := all[0]
 	r := &executor.Result{Outcome: new(executor.Outcome)}
 	r.Scenario.Probe = &a.Probe
 	r.Params = history.Params{Kind: history.KindLeader, TTL: time.Second, Profile: &a.Probe.Profile}
@@ -34,7 +35,7 @@ func (x *stallingExplorer) PlayNow(_ context.Context, a workload.Assignment) (*e
 		r.Params.Stalls = []history.Stall{{To: 25 * time.Second}}
 		x.spoil(&a.Probe.Profile)
 	}
-	return r, nil
+	return func(context.Context) ([]*executor.Result, error) { return []*executor.Result{r}, nil }
 }
 
 func TestStalledMeasurementCannotPass(t *testing.T) {
@@ -55,7 +56,7 @@ func TestStalledMeasurementCannotPass(t *testing.T) {
 		for stalled, incomplete := range map[int]bool{2: false, 100: true} {
 			x := &stallingExplorer{stalled: stalled, spoil: spoil}
 			e := Planner{Exploration: &workload.Exploration{Explorer: x, Facts: new(workload.Facts)}}
-			if err := e.MeasureApplication(t.Context(), measureCrash); err != nil {
+			if err := e.MeasureApplication(t.Context(), measureCrash, func() {}, script.Probe.HasFault); err != nil {
 				t.Fatal(err)
 			}
 			if (e.Incomplete != "") != incomplete || !incomplete && e.Profile != (history.Profile{}) {

@@ -10,28 +10,34 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// A fakeExplorer plans only the runs that it adopts, and runs nothing.
+// A fakeExplorer runs nothing. Each of its probes has the same result.
 type fakeExplorer struct {
 	workload.Explorer
-	plan []workload.Planned
+	result *executor.Result
+	plan   []workload.Planned
 }
 
-func (f *fakeExplorer) Adopt(r *executor.Result)     { f.plan = append(f.plan, adopted{result: r}) }
+func (f *fakeExplorer) Add(script.Probe) workload.Planned {
+	f.plan = append(f.plan, played{result: f.result})
+	return f.plan[len(f.plan)-1]
+}
+
 func (f *fakeExplorer) Plan() []workload.Planned     { return f.plan }
+func (f *fakeExplorer) Replan(workload.Guess)        { f.plan = nil }
 func (f *fakeExplorer) RunAll(context.Context) error { return nil }
 
-type adopted struct {
+type played struct {
 	workload.Planned
 	result *executor.Result
 }
 
-func (adopted) Ran() bool                  { return true }
-func (x adopted) Result() *executor.Result { return x.result }
+func (played) Ran() bool                  { return true }
+func (x played) Result() *executor.Result { return x.result }
 
 func TestRunNotesThatFailuresAreExcused(t *testing.T) {
 	for _, failsIfHeld := range []bool{false, true} {
-		e := Planner{Exploration: &workload.Exploration{Explorer: new(fakeExplorer), Facts: new(workload.Facts)}}
-		e.Calm = new(executor.Result)
+		e := Planner{Calm: new(executor.Result), fails: true}
+		e.Exploration = &workload.Exploration{Explorer: &fakeExplorer{result: e.Calm}, Facts: new(workload.Facts)}
 		e.Calm.Scenario.Probe = new(script.Probe)
 		e.Calm.Scenario.Probe.Profile.Work.FailsIfHeld = failsIfHeld
 		if err := e.Run(t.Context(), 0, nil); err != nil {

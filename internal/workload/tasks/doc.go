@@ -34,7 +34,7 @@
 //	probes.go    lists the probes
 //	steps.go     the scripts: when replicas start, and when faults begin and end
 //	measure.go   the first run, and the profile that is measured from it
-//	glance.go    the glance and the previews, with which probes start early
+//	glance.go    the glance, and the shorter scripts of early runs
 //	events.go    which lines and requests begin or end a task
 //	mistakes.go  the signs of a mistake in those lines, or in the load
 //	requests.go  the kinds of requests at which faults are aimed
@@ -48,6 +48,6 @@
 //
 //	workload.go    the workload.Workload
 //	plan.go        measures the application, and chooses its probes
-//	plan_early.go  runs the measurement and the previews side by side
+//	plan_early.go  lets the probes start beside the measurement
 //	name.go        the mechanisms and titles of findings
 package tasks

@@ -2,8 +2,8 @@ package tasks
 
 // This file has what the scripts need for an early start. If the user has declared the ttl, the test of
 // an application begins with a glance, which is the first run cut off after a few tasks. The glance and
-// the ttl give an assumed profile, with which probes are previewed (see workload.Explorer.Preview)
-// while the application is measured. plan_early.go decides which runs start when.
+// the ttl give an assumed profile, with which the probes have early runs (see workload.Explorer) while the
+// application is measured. plan_early.go decides which runs start when.
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ import (
 )
 
 // assume returns the profile m with the assumption that a dead replica's task begins again after the
-// declared ttl.
+// ttl.
 func assume(m history.Profile, ttl history.Duration) history.Profile {
 	m.Takeover = ttl
 	m.Lease = 0
@@ -26,11 +26,11 @@ func assume(m history.Profile, ttl history.Duration) history.Profile {
 // stored as m.Lease.
 func isAssumed(m history.Profile) bool { return m.Takeover > 0 && m.Lease == 0 }
 
-// previewTTLs is how many ttls the drain of an impatient preview waits for a task. The drain begins more
+// impatientTTLs is how many ttls the drain of an impatient run waits for a task. The drain begins more
 // than one ttl after the fault, so the task has had at least twice the time that the user has declared.
-const previewTTLs = 1
+const impatientTTLs = 1
 
-// isImpatient reports whether p is a preview that takes a task for lost soon after the declared ttl. That
+// isImpatient reports whether p is for an early run that takes a task for lost soon after the declared ttl. That
 // is so if its fault kills a replica, because the ttl is the declared time for exactly that case. After
 // any other fault, the replicas may also need time to reconnect.
 //
@@ -57,7 +57,7 @@ func (g *group) glance() {
 	g.probe.Profile.Work = work
 }
 
-// errMayBeMistaken ends a glance or a preview whose tasks suggest a mistake in the set-up. It is no
+// errMayBeMistaken ends a glance or an early run whose tasks suggest a mistake in the set-up. It is no
 // set-up error, because only the first run sees enough tasks to decide that.
 var errMayBeMistaken = errors.New("the set-up may be wrong")
 

@@ -22,24 +22,22 @@ import (
 )
 
 // A planner measures an application with tasks, and plans its probes.
-type planner struct{ replica.Planner }
+type planner struct {
+	replica.Planner
+	// glanced is the profile of the glance, and awaitCrash waits for the run with a crash that was begun with it.
+	// awaitCrash is nil if there is no such run, or if it has been used.
+	glanced    history.Profile
+	awaitCrash func(context.Context) ([]*executor.Result, error)
+}
 
 // Explore measures the application, and plans and runs its probes.
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
-	e := &planner{replica.Planner{Exploration: exploration}}
+	e := &planner{Planner: replica.Planner{Exploration: exploration}}
 	if err := e.measure(ctx); err != nil {
 		return err
 	}
 	e.noteUnseenTasks()
 	return e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
-}
-
-// measure finds the profile of the application. It starts probes early if it can; see plan_early.go.
-func (e *planner) measure(ctx context.Context) error {
-	if e.Subject.Application.TTL > 0 && e.SideBySide() {
-		return e.measureEarly(ctx)
-	}
-	return e.MeasureApplication(ctx, MeasureCrash)
 }
 
 // MeasureCrash is the replica.CrashFunc of this workload. It plays and returns a run in which a

@@ -1,13 +1,12 @@
 package tasks
 
-// This file starts early if the user has declared the ttl. After a glance at the application (see
-// glance.go), three things run side by side: the first run, the run that measures the takeover, and
-// previews of the probes that most often find bugs.
+// This file lets the probes start while the application is being measured. If the user has declared the ttl,
+// they start after a glance (see glance.go), beside the first run and the run that measures the takeover.
+// Otherwise they start after the first run.
 
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/worklog"
@@ -21,70 +20,98 @@ import (
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
-// measureEarly is like MeasureApplication, but begins with a glance.
-func (e *planner) measureEarly(ctx context.Context) error {
-	// The assumed takeover tells the script to stop after a glance.
-	first := script.Probe{Script: replica.InTurn, Profile: e.assumedProfile(history.Profile{})}
-	e.Measuring("how the replicas take their first tasks")
-	glance, err := e.PlayNow(ctx, workload.Assignment{Probe: first, Sample: true})
-	switch {
-	case err == nil:
-	case errors.Is(err, executor.ErrSetup), ctx.Err() != nil:
+// measure finds the profile of the application.
+func (e *planner) measure(ctx context.Context) error {
+	glanced, err := e.glance(ctx)
+	if err != nil {
 		return err
-	default:
-		// The first run will meet the same trouble if it matters, and explain it.
-		return e.MeasureApplication(ctx, MeasureCrash)
 	}
-	// If the replicas fail even without a fault, previews would only blame their faults for that.
-	measureCrash := replica.CrashFunc(MeasureCrash)
-	if !workload.Accuses(glance) {
-		measureCrash = e.startEarly(glance.Scenario.Probe.Profile)
-	}
-	err = e.MeasureApplication(ctx, measureCrash)
-	if e.Calm == nil && errors.Is(err, executor.ErrSetup) {
+	planEarly := func() { e.planEarly(e.Calm.Scenario.Probe.Profile, true) }
+	err = e.MeasureApplication(ctx, e.measureCrash, planEarly, script.Probe.HasFault)
+	if glanced && e.Calm == nil && errors.Is(err, executor.ErrSetup) {
 		// The first run has found a mistake that the glance had missed. Nothing that the other runs have
 		// shown counts, because the mistake may have caused it.
 		return workload.WrongKind(err)
 	}
-	if err != nil {
-		return err
-	}
-	recheck(ctx, glance, e.Profile)
-	if workload.Accuses(glance) {
-		e.Adopt(glance)
-	}
-	return nil
+	return err
 }
 
-// startEarly begins the run that measures the takeover, and the previews, with the profile of the glance.
-// It returns the replica.CrashFunc that completes the measurement after the first run.
-func (e *planner) startEarly(glanced history.Profile) replica.CrashFunc {
-	probe := crashProbe(glanced)
-	awaitCrash := e.Begin(workload.Assignment{Probe: probe, Sample: true})
-	e.PreviewLikely(append(replica.CalmProbes(), Probes(e.params(glanced))...), probe, e.assumedProfile(glanced))
-	used := false
-	return func(ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool) (*executor.Result, error) {
-		if used { // stalls have spoiled the measurement, and it is being repeated
-			return MeasureCrash(ctx, play, s, m, strict)
-		}
-		used = true
-		// The first run has shown which requests claim and acknowledge a task, so the probes that aim at
-		// those requests can be previewed too. If the crash has lost a task, they have over a minute.
-		previewed := func(p script.Probe) bool { return p.Point.Index == 0 }
-		e.PreviewLikely(slices.DeleteFunc(Probes(e.params(*m)), previewed), probe, e.assumedProfile(*m))
-		if !playsAlike(e.params(glanced), e.params(*m)) {
-			return MeasureCrash(ctx, play, s, m, strict)
-		}
-		e.Measuring("how the replicas recover from a crash")
-		crash, err := awaitCrash(ctx)
-		if err != nil || !hitsTask(crash) {
-			return MeasureCrash(ctx, play, s, m, strict)
-		}
-		recheck(ctx, crash, *m)
-		e.Crashes = append(e.Crashes, crash)
-		storeTakeover(m, crash, s.TTL)
-		return crash, nil
+// glance plays the glance, if the probes can start after it. It then plans them, and begins the run that
+// measures the takeover. It reports whether the glance has had a result.
+func (e *planner) glance(ctx context.Context) (bool, error) {
+	app := e.Subject.Application
+	if app.TTL == 0 || replica.Collide(app, e.Scenario.Backend, e.Backends) {
+		return false, nil
 	}
+	e.Measuring("how the replicas take their first tasks")
+	// The assumed takeover tells the script to stop after a glance.
+	first := script.Probe{Script: replica.InTurn, Profile: assume(history.Profile{}, app.TTL)}
+	results, err := e.Measure(workload.Assignment{Probe: first, Placement: e.Placement})(ctx)
+	switch {
+	case errors.Is(err, executor.ErrSetup), ctx.Err() != nil:
+		return false, err
+	case err != nil:
+		return false, nil // the first run will meet the same trouble if it matters, and explain it
+	case workload.Accuses(results[0]):
+		return true, nil // the probes would only blame their faults for what happens without any
+	}
+	e.glanced = results[0].Scenario.Probe.Profile
+	e.planEarly(e.glanced, false)
+	if !e.SelectsOnly(func(p script.Probe) bool { return !p.HasFault() }) {
+		e.awaitCrash = e.Measure(workload.Assignment{Probe: crashProbe(e.glanced), Placement: e.Placement})
+	}
+	return true, nil
+}
+
+// planEarly plans the probes that the profile m is enough for, assuming that a takeover takes one ttl. The
+// parameter sure is false for the profile of a glance, which may have missed a mistake in the set-up.
+func (e *planner) planEarly(m history.Profile, sure bool) {
+	p := e.params(m)
+	guess := workload.GuessTakeover(assume(m, history.Duration(p.TTL)))
+	if !sure {
+		guess.Extremes = nil
+	}
+	e.PlanEarly(guess, Probes(p))
+}
+
+// measureCrash is like MeasureCrash, but uses the run that was begun after the glance, if that will do.
+func (e *planner) measureCrash(
+	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
+) (*executor.Result, error) {
+	await := e.awaitCrash
+	e.awaitCrash = nil // the measurement is repeated if stalls spoil it
+	if await == nil || !playsAlike(e.params(e.glanced), e.params(*m)) {
+		return MeasureCrash(ctx, play, s, m, strict)
+	}
+	crash, err := e.AwaitCrash(ctx, await)
+	if err != nil || !hitsTask(crash) {
+		return MeasureCrash(ctx, play, s, m, strict)
+	}
+	recheck(crash, *m)
+	storeTakeover(m, crash, s.TTL)
+	return crash, nil
+}
+
+// Revise checks r with the profile m. No early run has waited long enough, because its script is shorter
+// than that of a whole run.
+func (Workload) Revise(r *executor.Result, m history.Profile) (waited bool) {
+	played := *r.Params.Profile
+	if played.Takeover == 0 { // a run of the measurement keeps its generous limits
+		m.Takeover, m.Lease, m.Permanent = 0, played.Lease, false
+		m.Work.Tasks.Failover, m.Work.Tasks.Requeue = 0, ""
+	}
+	switch {
+	case !seesAlike(played.Work, m.Work):
+		r.Verdict.Symptoms = nil
+	case played != m:
+		recheck(r, m)
+	}
+	return false
+}
+
+// seesAlike reports whether runs with these two profiles recognize the same tasks.
+func seesAlike(a, b history.Work) bool {
+	return a.AmbiguousWork == b.AmbiguousWork && a.Tasks.Submits == b.Tasks.Submits
 }
 
 // playsAlike reports whether a run that was played with the parameters of the glance can stand in for
@@ -93,23 +120,19 @@ func (e *planner) startEarly(glanced history.Profile) replica.CrashFunc {
 func playsAlike(glanced, measured history.Params) bool {
 	g := glanced.Profile.Work
 	m := measured.Profile.Work
-	sameTasks := g.AmbiguousWork == m.AmbiguousWork && g.Tasks.Submits == m.Tasks.Submits
 	sameScript := g.Job == m.Job && TooShort(g.Tasks) == TooShort(m.Tasks)
-	return sameTasks && sameScript && timing.Beyond(limits.TaskTimeout(&glanced)) > limits.TaskTimeout(&measured)
+	return seesAlike(g, m) && sameScript && timing.Beyond(limits.TaskTimeout(&glanced)) > limits.TaskTimeout(&measured)
 }
 
-// recheck gives the run r the profile m in place of that of the glance, and checks r again. Only m tells
-// which of its requests are acknowledgments.
-func recheck(ctx context.Context, r *executor.Result, m history.Profile) {
-	x := newTraffic(r.Requests, worklog.Tasks(r.History), redact.FromProcess())
-	r.AddEvents(x.acknowledgments(kindsIn(m.Work.Tasks.AfterTask)))
-	r.Scenario.Probe.Profile = m
-	workload.Recheck(ctx, r, m)
-}
-
-// assumedProfile returns the profile m with the takeover that the user has declared.
-func (e *planner) assumedProfile(m history.Profile) history.Profile {
-	return assume(m, e.Subject.Application.TTL)
+// recheck gives the run r the profile m, and checks r again. Unlike the profile of a glance, m tells which
+// of its requests are acknowledgments.
+func recheck(r *executor.Result, m history.Profile) {
+	if r.Params.Profile.Work.Tasks.AfterTask == "" {
+		x := newTraffic(r.Requests, worklog.Tasks(r.History), redact.FromProcess())
+		r.AddEvents(x.acknowledgments(kindsIn(m.Work.Tasks.AfterTask)))
+	}
+	m.Work.FailsIfHeld = m.Work.FailsIfHeld || r.Params.Profile.Work.FailsIfHeld
+	replica.Recheck(r, m, Params)
 }
 
 // params returns the parameters of a run without a fault that has the profile m.

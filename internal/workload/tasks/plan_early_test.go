@@ -30,27 +30,27 @@ type fakeQueue struct {
 	scenario scenario.Scenario
 	// spoil, if set, may change the result of the named run, or end that run with an error.
 	spoil func(name string, r *executor.Result) error
-	// calls lists the runs in the order of their start, and the calls of Preview and Adopt.
+	// calls lists the runs in the order of their start, and the early plans.
 	calls []string
 }
 
-func (*fakeQueue) Measuring(string) {}
+func (*fakeQueue) Measuring(string)                  {}
+func (*fakeQueue) Add(script.Probe) workload.Planned { return nil }
+func (*fakeQueue) Plan() []workload.Planned          { return nil }
 
-func (q *fakeQueue) Adopt(*executor.Result) { q.calls = append(q.calls, "adopt") }
-
-func (q *fakeQueue) Preview(probes []script.Probe) {
-	name := "preview"
-	if len(probes) == 0 || !isAssumed(probes[0].Profile) {
-		name = "wrong preview"
+func (q *fakeQueue) Replan(guess workload.Guess) {
+	name := "plan"
+	switch {
+	case !isAssumed(guess.Profile):
+		name = "wrong-plan"
+	case len(guess.Extremes) == 0:
+		name = "unsure-plan"
 	}
 	q.calls = append(q.calls, name)
 }
 
-func (q *fakeQueue) PlayNow(ctx context.Context, a workload.Assignment) (*executor.Result, error) {
-	return q.Begin(a)(ctx)
-}
-
-func (q *fakeQueue) Begin(a workload.Assignment) func(context.Context) (*executor.Result, error) {
+func (q *fakeQueue) Measure(all ...workload.Assignment) func(context.Context) ([]*executor.Result, error) {
+	a := all[0]
 	r := &executor.Result{Scenario: q.scenario, Outcome: new(executor.Outcome)}
 	r.Scenario.Probe = &a.Probe
 	m := &a.Probe.Profile
@@ -72,9 +72,9 @@ func (q *fakeQueue) Begin(a workload.Assignment) func(context.Context) (*executo
 		err = q.spoil(name, r)
 	}
 	r.Params = Params(r.Scenario)
-	return func(ctx context.Context) (*executor.Result, error) {
+	return func(ctx context.Context) ([]*executor.Result, error) {
 		workload.Judge(ctx, r)
-		return r, err
+		return []*executor.Result{r}, err
 	}
 }
 
@@ -82,7 +82,7 @@ func (q *fakeQueue) Begin(a workload.Assignment) func(context.Context) (*executo
 func (q *fakeQueue) measure(ctx context.Context, backend string, ttl history.Duration) (history.Profile, error) {
 	app := &subjects.Application{TTL: ttl}
 	q.scenario = scenario.Scenario{Kind: history.KindTasks, Backend: backend, TTL: declaredTTL, Application: app}
-	e := &planner{replica.Planner{Exploration: &workload.Exploration{
+	e := &planner{Planner: replica.Planner{Exploration: &workload.Exploration{
 		Explorer: q, Facts: new(workload.Facts), Subject: subjects.Subject{Application: app}, Scenario: q.scenario,
 	}}}
 	err := e.measure(ctx)
@@ -105,24 +105,24 @@ func TestEarlyStart(t *testing.T) {
 		spoil   func(string, *executor.Result) error
 		want    string
 	}{
-		"declared ttl":      {"redis", declaredTTL, nil, "glance crash preview first preview"},
-		"no ttl":            {"redis", 0, nil, "first crash"},
-		"the user's server": {"tcp://db:1", declaredTTL, nil, "first crash"},
+		"declared ttl":      {"redis", declaredTTL, nil, "glance unsure-plan crash first plan"},
+		"no ttl":            {"redis", 0, nil, "first plan crash"},
+		"the user's server": {"tcp://db:1", declaredTTL, nil, "first plan crash"},
 		"doubtful glance": {
-			"redis", declaredTTL, spoilRun("glance", func(*executor.Result) error { return errMayBeMistaken }), "glance first crash",
+			"redis", declaredTTL, spoilRun("glance", func(*executor.Result) error { return errMayBeMistaken }), "glance first plan crash",
 		},
 		"glance with a bug": {"redis", declaredTTL, spoilRun("glance", func(r *executor.Result) error {
 			_, r.History = historytest.Parse("task! c0 10-20 Task=a; task! c1 11-21 Task=a")
 			return nil
-		}), "glance first crash adopt"},
+		}), "glance first plan crash"},
 		"glance misses a long task": {"redis", declaredTTL, spoilRun("first", func(r *executor.Result) error {
 			r.Scenario.Probe.Profile.Work.Tasks.Length = history.Duration(time.Minute)
 			return nil
-		}), "glance crash preview first preview crash"},
+		}), "glance unsure-plan crash first plan crash"},
 		"glance misses the load's IDs": {"redis", declaredTTL, spoilRun("first", func(r *executor.Result) error {
 			r.Scenario.Probe.Profile.Work.Tasks.Submits = `(\d+)`
 			return nil
-		}), "glance crash preview first preview crash"},
+		}), "glance unsure-plan crash first plan crash"},
 	} {
 		q := &fakeQueue{spoil: c.spoil}
 		m, err := q.measure(t.Context(), c.backend, c.ttl)
@@ -138,19 +138,19 @@ func TestEarlyStart(t *testing.T) {
 
 func TestSetUpErrorEndsEarlyStart(t *testing.T) {
 	mistake := fmt.Errorf("%w: check --task", executor.ErrSetup)
-	for run, want := range map[string][]string{"glance": {"glance"}, "first": {"glance", "crash", "preview", "first"}} {
+	for run, want := range map[string][]string{"glance": {"glance"}, "first": {"glance", "unsure-plan", "crash", "first"}} {
 		q := &fakeQueue{spoil: func(name string, _ *executor.Result) error { return map[string]error{run: mistake}[name] }}
 		_, err := q.measure(t.Context(), "redis", declaredTTL)
 		if !errors.Is(err, mistake) || err.Error() != mistake.Error() || !slices.Equal(q.calls, want) {
 			t.Errorf("a mistake in the %s run: got %v after %v", run, err, q.calls)
 		}
 		if discards := errors.Is(err, workload.ErrWrongKind); discards != (run == "first") {
-			t.Errorf("a mistake in the %s run: discarding the previews is %t", run, discards)
+			t.Errorf("a mistake in the %s run: discarding the early runs is %t", run, discards)
 		}
 	}
 }
 
-func TestOnlyPreviewOfDeathGivesUpOnTaskEarly(t *testing.T) {
+func TestOnlyEarlyRunOfDeathGivesUpOnTaskEarly(t *testing.T) {
 	assumed := assume(history.Profile{}, declaredTTL)
 	measured := history.Profile{Takeover: declaredTTL, Lease: declaredTTL}
 	for name, c := range map[string]struct {
@@ -158,10 +158,10 @@ func TestOnlyPreviewOfDeathGivesUpOnTaskEarly(t *testing.T) {
 		effect  fault.Effect
 		lost    bool
 	}{
-		"preview of a crash":     {assumed, fault.Crash, true},
-		"preview of a partition": {assumed, fault.Partition, false},
-		"measurement":            {history.Profile{}, fault.Crash, false},
-		"planned crash":          {measured, fault.Crash, false},
+		"early crash":     {assumed, fault.Crash, true},
+		"early partition": {assumed, fault.Partition, false},
+		"measurement":     {history.Profile{}, fault.Crash, false},
+		"planned crash":   {measured, fault.Crash, false},
 	} {
 		r := &executor.Result{Outcome: new(executor.Outcome)}
 		r.Scenario = scenario.Scenario{Application: &subjects.Application{TTL: declaredTTL}, Probe: new(crashProbe(c.profile))}

@@ -64,7 +64,7 @@ func Params(s scenario.Scenario) history.Params {
 		p.Contract.Delivery, p.Assumed.Delivery = history.AtLeastOnce, history.AtLeastOnce
 	}
 	if isImpatient(*s.Probe) {
-		p.LivenessTTLs = previewTTLs
+		p.LivenessTTLs = impatientTTLs
 	}
 	return p
 }

@@ -76,7 +76,7 @@ func (g *group) awaitRecovery(victim *replica.Replica) {
 	// again.
 	g.Wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
 	g.drain()
-	// The last test takes long and shows no harm to a task, so a preview leaves it to the planned run.
+	// The last test takes long and shows no harm to a task, so an early run leaves it to the whole one.
 	if !isAssumed(g.probe.Profile) {
 		wanted := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
 		g.tryEachAlone(victim, slices.Clone(wanted))
@@ -100,7 +100,7 @@ func (g *group) drainAgain(replicas []*replica.Replica) {
 
 // timeBeforeFault returns how long the replicas take tasks before the fault. Some tasks should be
 // finished and acknowledged by then, so that the probe tests that the fault does not make such
-// tasks run again. A preview leaves that test to the planned run of its probe, and so does the run
+// tasks run again. An early run leaves that test to the whole run of its probe, and so does the run
 // that measures the takeover.
 func timeBeforeFault(p *history.Params) time.Duration {
 	m := p.Profile.Work
@@ -123,7 +123,7 @@ func timeBeforeFault(p *history.Params) time.Duration {
 func (g *group) period() time.Duration { return limits.NewTiming(g.probe.Profile, g.lease).Period }
 
 // startLimit returns how long a replica may need from its start until it begins a task, or asks for
-// one. It is the timeout for a task, even in a preview that gives up on a task sooner.
+// one. It is the timeout for a task, even in an early run that gives up on a task sooner.
 func (g *group) startLimit() time.Duration {
 	p := g.Params()
 	p.LivenessTTLs = 0

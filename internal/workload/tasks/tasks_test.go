@@ -269,7 +269,7 @@ func TestTasksUnderFaults(t *testing.T) {
 	})
 }
 
-// The previews take the interrupted task for lost, because it waits for much longer than declared.
+// The early runs take the interrupted task for lost, because it waits for much longer than declared.
 func TestQueueThatIsSlowerThanDeclaredPasses(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

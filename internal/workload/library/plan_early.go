@@ -1,8 +1,7 @@
 package library
 
-// This file starts the most telling probes while the lock is still being measured; see
-// workload.Explorer.Preview. All that is known by then is what the lock declares, and what one
-// acquire and one release have shown.
+// This file plans the probes that run while the lock is still being measured. All that is known by then is
+// what the lock declares, and what one acquire and one release have shown.
 
 import (
 	"cmp"
@@ -16,37 +15,48 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// previewDepth is the length up to which every generated script is previewed, whatever its yield. There
-// are only a few such scripts, and a bug that they show may keep the measurement from ending.
-const previewDepth = 2
-
-// preview queues the previews, given a sample of script.Once. They are ordered by yield, and there are
-// more than can start before the plan does, so the host is not idle while the slowest samples wait.
-// The user's selection of probes, if there is one, takes the place of the selection by yield.
-func (e *planner) preview(once *executor.Result) {
-	m := e.assumedProfile(once)
-	probes := slices.Concat(previewScripts(e.abilitiesWith(m)), e.previewFaults(m, once))
-	yield := func(p script.Probe) int {
-		rank, _ := workload.Yield(history.KindLibrary, p)
-		return rank
+// planEarly replaces the plan by the probes that a guess at the profile and a sample of script.Once are
+// enough for. It leaves out the scripts that the measurement plays itself.
+func (e *planner) planEarly(guess workload.Guess, once *executor.Result) {
+	e.Replan(guess)
+	if e.Simulated() {
+		return // no early probe would run
 	}
-	probes = filter(probes, func(p script.Probe) bool {
-		_, likely := workload.Yield(history.KindLibrary, p)
-		if p.FindScript().Title != "" { // the hand-written scripts are samples, or need the measured times
-			return slices.Contains(e.Only, p.Name())
+	a := e.abilitiesWith(guess.Profile)
+	sites := script.Sites(a)
+	for _, s := range script.Generate(a) {
+		sampled := e.Measured && slices.ContainsFunc(sites, func(site script.Sequence) bool { return slices.Equal(site, s) })
+		if !sampled {
+			e.Add(script.Probe{Script: s.String()})
 		}
-		return likely || p.HasFault() || len(p.Calls()) <= previewDepth || len(e.Only) > 0
-	})
-	slices.SortStableFunc(probes, func(a, b script.Probe) int { return yield(a) - yield(b) })
-	for i := range probes {
-		probes[i].Profile = m
 	}
-	e.Preview(probes)
-	e.previewed = true
+	// The hand-written scripts need the measured times, unless the user is waiting for just these.
+	for _, s := range script.Scripts() {
+		if slices.Contains(e.Only, s.Name) {
+			e.Add(script.Probe{Script: s.Name})
+		}
+	}
+	for _, p := range e.earlyFaults(guess.Profile, once) {
+		e.Add(p)
+	}
+	e.SelectEarly()
+	e.early = true
+}
+
+// guess returns the guess at the profile, given a sample of script.Once.
+func (e *planner) guess(once *executor.Result) workload.Guess {
+	g := workload.GuessTakeover(e.assumedProfile(once))
+	// The measurement may also find that the lease is not renewed, or that threads share it.
+	for _, m := range g.Extremes {
+		m.Renewed = e.contract().Lease == history.Renewed
+		m.SharedByThreads = true
+		g.Extremes = append(g.Extremes, m)
+	}
+	return g
 }
 
 // assumedProfile returns the profile that the lock probably has, given a sample of script.Once. In
-// doubt it assumes what excuses more, so that a preview seldom accuses a correct lock.
+// doubt it assumes what excuses more, so that an early run seldom accuses a correct lock.
 func (e *planner) assumedProfile(once *executor.Result) history.Profile {
 	kind := e.contract().Lease
 	promises := e.Scenario.Promises(e.Subject)
@@ -68,34 +78,23 @@ func (e *planner) assumedProfile(once *executor.Result) history.Profile {
 	}
 }
 
-// previewScripts returns the probes without a fault, the shortest first.
-func previewScripts(a script.Abilities) (probes []script.Probe) {
-	for _, s := range script.Generate(a) {
-		probes = append(probes, script.Probe{Script: s.String()})
-	}
-	for _, s := range script.Scripts() {
-		probes = append(probes, script.Probe{Script: s.Name})
-	}
-	return probes
-}
-
-// previewFaults returns the probes with a fault in the first site of each step. They have the names
+// earlyFaults returns the probes with a fault in the first site of each step. They have the names
 // that planStep will give them. m is the assumed profile.
-func (e *planner) previewFaults(m history.Profile, once *executor.Result) (probes []script.Probe) {
+func (e *planner) earlyFaults(m history.Profile, once *executor.Result) (probes []script.Probe) {
 	acquire, release := requestsOfOnce(once)
 	seen := map[string][]wire.Request{script.StepAcquire: acquire, script.VerbRelease: release}
-	previewed := map[string]bool{}
+	planned := map[string]bool{}
 	for _, site := range script.Sites(e.abilitiesWith(m)) {
 		p := script.Probe{Script: site.String()}
 		step := p.FindStep()
-		if previewed[step.Name] {
+		if planned[step.Name] {
 			continue
 		}
-		previewed[step.Name] = true
+		planned[step.Name] = true
 		sent, known := seen[step.Name]
 		if !known && !step.Secondary && len(acquire) > 0 {
-			// Aim at the step's first request. A request without an operation stands for any request. The plan
-			// seldom has probes at the requests of a secondary step, and a preview should find only what the plan can.
+			// Aim at the step's first request. A request without an operation stands for any request. The whole plan
+			// seldom has probes at the requests of a secondary step, and an early run should find only what that plan can.
 			sent = []wire.Request{{Answered: 1}}
 		}
 		// The zero request stands for the start of the step.

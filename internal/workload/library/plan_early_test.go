@@ -8,12 +8,9 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
-
-func (f *fakeExplorer) Preview(probes []script.Probe) { f.previews = probes }
 
 // livePlanner returns a planner for a renewed lease on a real server.
 func livePlanner(only ...string) *planner {
@@ -24,19 +21,21 @@ func livePlanner(only ...string) *planner {
 	return e
 }
 
-func TestPreviewsAimAtTheRequestsOfOneSample(t *testing.T) {
+func TestEarlyProbesAimAtTheRequestsOfOneSample(t *testing.T) {
 	call := func(op history.Op, from, to int64) history.Events {
 		return history.Events{{Op: op, Phase: history.Invoke, At: from}, {Op: op, Phase: history.OK, At: to}}
 	}
 	e := livePlanner()
 	e.Subject.Contract.Lease = "" // a lease of an undeclared kind may be renewed too
-	e.preview(&executor.Result{
+	once := &executor.Result{
 		History:  slices.Concat(call(history.OpAcquire, 1, 3), call(history.OpRelease, 6, 9)),
 		Requests: []wire.Request{{Op: "SET", Sent: 2}, {Op: "PTTL", Sent: 5}, {Op: "GET", Sent: 7}, {Op: "DEL", Sent: 8}},
 		Outcome:  new(executor.Outcome),
-	})
+	}
+	e.planEarly(e.guess(once), once)
 	ops := map[string]string{}
-	for _, p := range e.Explorer.(*fakeExplorer).previews {
+	for _, x := range e.Plan() {
+		p := x.Probe()
 		ops[p.Name()] = p.Fault.Op
 		if err := p.Validate(); err != nil {
 			t.Errorf("%s: %v", p.Name(), err)
@@ -47,11 +46,11 @@ func TestPreviewsAimAtTheRequestsOfOneSample(t *testing.T) {
 		"release/1/reset-request": "GET", "try/1/delay-request": "", "wait/1/lose-reply": "",
 	} {
 		if got, ok := ops[name]; !ok || got != want {
-			t.Errorf("%s is previewed: %t, at %q", name, ok, got)
+			t.Errorf("%s is planned: %t, at %q", name, ok, got)
 		}
 	}
 	if _, ok := ops["waiting/1/delay-request"]; ok {
-		t.Error("a request of a secondary step is previewed")
+		t.Error("a request of a secondary step is planned")
 	}
 }
 
