@@ -63,3 +63,13 @@ func TestWrap(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeLeft(t *testing.T) {
+	for d, want := range map[time.Duration]string{
+		time.Millisecond: "1s", 31 * time.Second: "35s", 58 * time.Second: "1m", 71 * time.Second: "1m20s", 661 * time.Second: "12m",
+	} {
+		if got := TimeLeft(d); got != want {
+			t.Errorf("TimeLeft(%s) = %q, want %q", d, got, want)
+		}
+	}
+}

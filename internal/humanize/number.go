@@ -3,6 +3,7 @@
 package humanize
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -102,4 +103,23 @@ func Number(v float64) string {
 		text = strings.TrimRight(strings.TrimRight(text, "0"), ".")
 	}
 	return text
+}
+
+// TimeLeft formats a time that is left, rounded up so that its digits do not flicker: "4s", "35s",
+// "1m20s", "12m".
+func TimeLeft(d time.Duration) string {
+	unit := time.Minute
+	switch {
+	case d < 10*time.Second:
+		unit = time.Second
+	case d < time.Minute:
+		unit = 5 * time.Second
+	case d < 5*time.Minute:
+		unit = 10 * time.Second
+	}
+	d = (d + unit - 1).Truncate(unit)
+	if d%time.Minute == 0 {
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return d.String()
 }
