@@ -38,6 +38,10 @@ type Application struct {
 	// Env has variables for all three commands, which get few others. NAME=VALUE may contain placeholders, and NAME
 	// stands for the variable of this process. They override those that the harness sets.
 	Env []string `json:"env,omitempty"`
+	// Unmatched, if set, is called if Work, Task or Done has matched nothing after some seconds of a first run,
+	// which goes on. It gets the pattern's flag, and the last lines of output without secrets. Each such
+	// run calls it, so calls may be concurrent.
+	Unmatched func(flag string, output []string) `json:"-"`
 }
 
 // Contract returns what the user has declared about the program.

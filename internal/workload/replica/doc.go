@@ -60,6 +60,7 @@
 //	group.go        the replicas of a probe, and ways to wait for them
 //	replica.go      supervises one replica
 //	work.go         which requests are work, and which are the lock's
+//	unmatched.go    tells the user that a pattern has not matched yet
 //	load.go         runs the load
 //	probes.go       what the probes of all applications have in common
 //	environment.go  the placeholders and environment variables of a command

@@ -170,6 +170,7 @@ func (g *Group) generate() (*executor.Result, error) {
 	loading, stopLoad := context.WithCancel(g.d.Context())
 	defer g.d.Go(func() { g.runLoad(loading, env) })()
 	defer stopLoad()
+	defer g.watchPatterns()()
 	g.hooks.Script()
 	return g.record()
 }

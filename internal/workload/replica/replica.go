@@ -39,6 +39,8 @@ type journal struct {
 	// showsProgress reports whether an event shows the application making progress; see
 	// worklog.Progress. It remembers earlier events, so it must be called for each event in turn.
 	showsProgress func(history.Event) bool
+	// recent has the last lines that the replicas have printed, and is guarded by mu; see remember.
+	recent []string
 }
 
 // A State sums up what a replica has done so far, in all its processes. Times count from the start of
@@ -47,6 +49,8 @@ type State struct {
 	// Units counts the units of work, or, in an application with tasks, the tasks that the replica
 	// has begun.
 	Units int
+	// Done counts the tasks that the replica has ended.
+	Done int
 	// Lines counts the lines of output that are not work.
 	Lines int
 	// Exits counts the processes that have ended, for any reason.
@@ -211,6 +215,7 @@ func (r *Replica) launch(said *lastwords.Log) (*live.Process, error) {
 	var keys redact.KeyFilter
 	p, err := r.host.Start(command, variables, func(line string) {
 		text := keys.Line(line)
+		r.remember(text)
 		if op, record := r.hooks.Line(r, line); record && strings.TrimSpace(line) != "" {
 			r.Note(history.Event{Op: op, Phase: history.Info, Detail: text})
 			said.Add(text)
@@ -267,6 +272,8 @@ func (r *Replica) Note(e history.Event) {
 	case history.OpTask:
 		if e.Phase == history.Invoke {
 			s.Units++
+		} else {
+			s.Done++
 		}
 	}
 	if r.hooks.Event != nil {
