@@ -37,7 +37,11 @@ func main() {
 	release := container.KeepCluster() // one cluster serves the whole command
 	code := run(os.Args[1:])
 	signal.Ignore(os.Interrupt) // kind inherits that, so Ctrl-C cannot leave half a cluster behind
-	if err := release(); err != nil {
+	status := cli.NewStatus(os.Stderr)
+	status.Begin("stopping", cli.Progress{What: "the cluster"})
+	err := release()
+	status.Stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, lookup.Full+":", cli.ErrorText(err))
 		code = cmp.Or(code, report.ExitCannotRun)
 	}

@@ -1,5 +1,5 @@
-// Package cli holds what the commands share: signal handling, command-line validation and version
-// information. Begin with [Main] and [Run].
+// Package cli holds what the commands share: signal handling, command-line validation, progress and
+// version information. Begin with [Main] and [Run], and with [Status] for progress.
 //
 // The first signal cancels the running command, and a second one kills the process. A
 // failed write to standard output is an error in every command.
@@ -81,6 +81,9 @@ func Terminal(w io.Writer) (*os.File, bool) {
 	if o, ok := w.(*Output); ok {
 		w = o.w
 	}
+	if a, ok := w.(*aboveStatus); ok {
+		w = a.w
+	}
 	f, ok := w.(*os.File)
 	return f, ok && term.IsTerminal(int(f.Fd()))
 }
@@ -104,7 +107,7 @@ func Prepare(root *cobra.Command) {
 	}
 	root.SetFlagErrorFunc(flagError)
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), "FlagUsages |", "FlagUsagesWrapped 80 |"))
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return emptyFlag(cmd) }
+	root.PersistentPreRunE = beginCommand
 	root.SetHelpCommand(helpCommand())
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {

@@ -28,12 +28,19 @@ const (
 func Run(root *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	ctx, stop := signalContext()
 	defer stop()
-	out := NewOutput(stdout)
+	return runContext(ctx, root, args, stdout, stderr)
+}
+
+// runContext is Run with a context in the place of the signals.
+func runContext(ctx context.Context, root *cobra.Command, args []string, stdout, stderr io.Writer) int {
+	status := NewStatus(stderr)
+	out := NewOutput(&aboveStatus{status, stdout})
 	root.SetArgs(args)
 	root.SetOut(out)
-	root.SetErr(stderr)
+	root.SetErr(status.Stderr())
 	Prepare(root) // after SetOut: the completion command keeps the writer it finds
-	err := root.ExecuteContext(ctx)
+	err := root.ExecuteContext(status.Context(ctx))
+	status.Stop()
 	if h, ok := errors.AsType[*HandOverError](err); ok {
 		err = h.exec(append([]string{root.Name()}, args...)...)
 	}
@@ -51,6 +58,17 @@ func Run(root *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	}
 	fmt.Fprintln(stderr, root.Name()+":", ErrorText(err))
 	return exitCannotRun
+}
+
+// beginCommand checks the flags of cmd, and begins a stage that lasts as long as cmd does. So a wait that has
+// no stage of its own is not silent either.
+func beginCommand(cmd *cobra.Command, _ []string) error {
+	status := StatusOf(cmd.Context())
+	if cmd.Hidden { // another program runs it, and reads its output
+		status.Stop()
+	}
+	status.Begin("running", Progress{What: cmd.CommandPath()})
+	return emptyFlag(cmd)
 }
 
 // interrupts returns the signals that cancel a command. SIGHUP is left alone if it is ignored, as

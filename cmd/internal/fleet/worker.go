@@ -34,6 +34,8 @@ type Worker struct {
 	Compare func(a, b Result) error
 	// Log receives non-fatal errors.
 	Log func(line string)
+	// OnDone, if set, is called after each job that this worker has run. Calls may be concurrent.
+	OnDone func()
 
 	timeout time.Duration
 }
@@ -146,6 +148,9 @@ func (w *Worker) process(ctx context.Context, m jetstream.Msg, started func()) e
 		}
 		if err := w.store(ctx, key, data); err != nil {
 			return err
+		}
+		if w.OnDone != nil {
+			w.OnDone()
 		}
 	}
 	_ = s.js.Conn().Publish(noticeSubject(s.Name), []byte(key)) // if this is lost, the coordinator looks once the queue is empty

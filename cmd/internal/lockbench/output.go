@@ -144,13 +144,6 @@ func applicationLine(a *subjects.Application) (line string) {
 	return line
 }
 
-// showStep shows the current step on one line of standard error, if that is a terminal.
-func (o *output) showStep(step string) {
-	if _, ok := cli.Terminal(o.stderr); ok && !cli.Dumb() {
-		fmt.Fprintf(o.stderr, "\r\x1b[K%.79s", humanize.Line(step))
-	}
-}
-
 // close removes the files and the directory that open created, if they are empty.
 func (o *output) close() {
 	_ = o.files.Close()

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
@@ -99,10 +100,20 @@ func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.T
 	if subject.Application != nil {
 		out.command += applicationLine(subject.Application)
 	}
-	target.Progress = out.showStep
+	stage := cli.StatusOf(cmd.Context()).Begin("measuring", cli.Progress{What: subject.Name})
+	target.Progress = func(s bench.Step) { stage.Update(progressOf(s, f.backend)) }
 	r, err := run(cmd.Context(), *c)
-	out.showStep("")
+	stage.End()
 	return out.finish(r, err)
+}
+
+// progressOf returns the progress of a benchmark whose step s begins now.
+func progressOf(s bench.Step, backend string) cli.Progress {
+	p := cli.Progress{What: s.Text, Done: s.Done, Total: s.Total, More: s.More}
+	if s.Limit > 0 && !scenario.Simulated(backend) { // the simulator's time is not the user's
+		p.Deadline = time.Now().Add(s.Limit)
+	}
+	return p
 }
 
 // list is a flag with comma-separated values.

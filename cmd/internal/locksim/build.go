@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 )
 
@@ -50,6 +51,7 @@ func (f *buildFlags) build(cmd *cobra.Command) error {
 
 // goBuild compiles the main package in dir into file. The user's GOPROXY, GOFLAGS and the like apply.
 func goBuild(ctx context.Context, dir, file string) error {
+	defer cli.StatusOf(ctx).Begin("building", cli.Progress{What: filepath.Base(file)}).End()
 	build := func(env ...string) ([]byte, error) {
 		cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-o", file, ".")
 		cmd.Dir = dir

@@ -66,6 +66,7 @@ func runCheck(cmd *cobra.Command, path string, set []string, o outputFlags) erro
 
 // checkHistory reads and checks a history. If it is interrupted, it reports only a violation.
 func checkHistory(ctx context.Context, path string, set []string) (report.Section, error) {
+	defer cli.StatusOf(ctx).Begin("checking", cli.Progress{What: path}).End()
 	r := &executor.Result{}
 	path, folder, err := historyPath(path, r)
 	if err != nil {

@@ -224,7 +224,9 @@ func (f *runFlags) prepareStore(ctx context.Context, store *comparedStore) error
 // play starts the store's server once, and plays all rows on it. It returns only the error of stopping the server.
 func (c *comparedStore) play(ctx context.Context) error {
 	lab := &executor.Lab{Backends: lookup.Live()}
-	c.progress("running with random faults, for about " + humanize.Duration(c.scenarios[0].Length().Round(time.Second)))
+	stage := cli.StatusOf(ctx).Begin("running", cli.Progress{
+		What: "random faults on " + c.name, End: time.Now().Add(c.scenarios[0].Length()), More: true,
+	})
 	// The runs mostly wait, so they go side by side. The benchmarks need the host to themselves.
 	results := make([]*executor.Result, len(c.groups))
 	errs := make([]error, len(c.groups))
@@ -233,6 +235,7 @@ func (c *comparedStore) play(ctx context.Context) error {
 		running.Go(func() { results[i], errs[i] = random.RunIn(ctx, lab, c.subject, s) })
 	}
 	running.Wait()
+	stage.End()
 	c.err = cmp.Or(errs...)
 	var groups []faultGroup // those that have a result
 	for i, group := range c.groups {
@@ -244,7 +247,10 @@ func (c *comparedStore) play(ctx context.Context) error {
 		c.sections = append(c.sections, section)
 		groups = append(groups, group)
 	}
+	stage = cli.StatusOf(ctx).Begin("measuring", cli.Progress{What: c.name})
+	defer stage.End()
 	for i, group := range groups {
+		stage.Update(cli.Progress{What: fmt.Sprintf("%d of %d: %s under %s", i+1, len(groups), c.name, group.name), Done: i, Total: len(groups)})
 		c.sections[i].Row = c.measure(ctx, lab, group, c.sections[i].Sample())
 	}
 	return lab.Close()
@@ -267,7 +273,6 @@ func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group fa
 		row.Notes = []string{"not timed: " + err.Error()}
 		return row
 	}
-	c.progress("timing acquires and failovers under " + group.name)
 	faults := []fault.Plan{{group.background}}
 	acquire, err := bench.Acquire(ctx, bench.AcquireConfig{
 		Target: target, Faults: faults, Cases: []bench.Case{bench.Uncontended}, Samples: comparedAcquires,

@@ -192,7 +192,8 @@ func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
 // testBackend starts the server, tests the store contract and stops the server.
 func testBackend(ctx context.Context, k backend.Kind, progress io.Writer) (description string, err error) {
 	fmt.Fprintf(progress, "%-22s starting\n", k.Name)
-	printf := progressLines(progress)
+	stage := cli.StatusOf(ctx).Begin("testing", cli.Progress{What: k.Name + ", starting its server"})
+	defer stage.End()
 	t, err := k.Open(ctx, backend.Options{Namespace: fmt.Sprintf("lockproof-doctor-%016x", lock.SystemRuntime{}.Uint64())})
 	if err != nil {
 		return "", err
@@ -216,7 +217,7 @@ func testBackend(ctx context.Context, k backend.Kind, progress io.Writer) (descr
 	options := backendtest.Options{Other: stores[1]}
 	cases := slices.DeleteFunc(backendtest.Cases(), func(c backendtest.Case) bool { return c.Skip(stores[0]) != "" })
 	for i, c := range cases {
-		printf("%-22s testing  guarantee %d of %d", k.Name, i+1, len(cases))
+		stage.Update(cli.Progress{What: fmt.Sprintf("%s, guarantee %d of %d", k.Name, i+1, len(cases)), Done: i, Total: len(cases)})
 		switch err := c.Run(ctx, stores[0], options); {
 		case ctx.Err() != nil:
 			return t.Describe(), ctx.Err()

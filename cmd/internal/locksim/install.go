@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/servers/local"
@@ -22,7 +23,9 @@ func install(ctx context.Context, kinds []backend.Kind, named bool, progress io.
 		}
 		_, err := server.Source(ctx)
 		if err != nil && server.Install != nil {
+			stage := cli.StatusOf(ctx).Begin("installing", cli.Progress{What: server.Name})
 			err = server.Install(ctx, func(line string) { fmt.Fprintf(progress, "%-12s %s\n", server.Name, line) })
+			stage.End()
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
@@ -36,11 +37,11 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"locksim": func() { os.Exit(Main(os.Args[1:])) }})
 }
 
-// locksim runs the command in this process and returns its exit code and output.
+// locksim runs the command in this process and returns its exit code and output, without the progress.
 func locksim(args ...string) (code int, stdout, stderr string) {
 	var out, err syncBuffer // the workers of a sweep share standard error
 	code = cli.Run(rootCommand(), args, &out, &err)
-	return code, out.String(), err.String()
+	return code, out.String(), clitest.WithoutProgress(err.String())
 }
 
 // syncBuffer is a buffer that is safe for concurrent use.

@@ -270,13 +270,8 @@ func (f *probeFlags) update(s *explore.Summary, out *output) {
 }
 
 // tell prints a finding with its story while the run goes on.
-func (o *output) tell(bar *progressBar, f finding.Finding) {
-	w, options := o.stdout, terminalOptions(o.stdout)
-	if _, ok := cli.Terminal(w); ok {
-		w = bar.above(w)
-	}
-	options.Verbose, options.Told = o.flags.verbose, o.told
-	o.addError(report.Tell(w, options, f))
+func (o *output) tell(f finding.Finding) {
+	o.addError(report.Tell(o.stdout, o.terminalOptions(), f))
 	o.told = append(o.told, f)
 }
 

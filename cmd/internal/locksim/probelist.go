@@ -50,7 +50,7 @@ func (f *probeFlags) listProbes(cmd *cobra.Command) error {
 		return out.finish(sections)
 	}
 	for _, note := range s.Notes {
-		fmt.Fprintln(out.stderr, humanize.Wrap("locksim: "+cli.Line(note), progressWidth))
+		fmt.Fprintln(out.stderr, humanize.Wrap("locksim: "+cli.Line(note), cli.Width))
 	}
 	return nil
 }

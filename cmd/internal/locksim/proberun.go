@@ -58,7 +58,7 @@ func (f *probeFlags) probe(ctx context.Context, c explore.Config, out *output) (
 			r.config.Remote = pool
 		}
 	}
-	view := newProbeView(out)
+	view := newProbeView(ctx, out)
 	run := func(ctx context.Context, r *probeRun) {
 		r.summary, r.err = explore.Run(ctx, r.subject, r.scenario, view.follow(r.scenario, r.config))
 	}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 )
@@ -13,7 +14,8 @@ import (
 func TestProgressGoesOnWhileNoProbeEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		view := newProbeView(&output{stderr: &log})
+		status := cli.NewStatus(&log)
+		view := newProbeView(status.Context(t.Context()), &output{stderr: status.Stderr()})
 		c := view.follow(scenario.Scenario{}, explore.Config{})
 		c.Progress(explore.Progress{Measuring: "how long a crashed holder keeps the lock"})
 		time.Sleep(10 * time.Second)
@@ -34,18 +36,4 @@ probing: 0 of 97 in 1m30s, 0 violations, 1 unconfirmed
 			t.Errorf("got:\n%swant:\n%s", &log, want)
 		}
 	})
-}
-
-func TestBarLeavesRoomForTheWords(t *testing.T) {
-	r := explore.Reading{Done: 1, Planned: 2, Stage: "probing", Detail: "1 of 2 in 5s"}
-	for width, want := range map[int]string{
-		80: "probing [==========          ] 1 of 2 in 5s",
-		29: "probing [===   ] 1 of 2 in 5s",
-		24: "probing: 1 of 2 in 5s",
-		16: "probing: 1 of 2…",
-	} {
-		if got := barLine(r, width); got != want {
-			t.Errorf("in %d columns: got %q, want %q", width, got, want)
-		}
-	}
 }

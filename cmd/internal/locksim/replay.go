@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"reflect"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -92,7 +93,9 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	if s.Kind.IsProbe() {
 		run = explore.Replay
 	}
+	stage := cli.StatusOf(cmd.Context()).Begin("replaying", replayProgress(s, recorded))
 	r, err := run(cmd.Context(), subject, s, lookup.Live()...)
+	stage.End()
 	if err != nil {
 		return out.finishEarly(cmd.Context(), s.Subject, s.Backend, err)
 	}
@@ -111,6 +114,19 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the subject's program has changed since this run was recorded")
 	}
 	return err
+}
+
+// replayProgress returns the progress of a replay that begins now. A probe has no set length, so only its
+// recording, which may be nil, tells how long it takes.
+func replayProgress(s scenario.Scenario, recorded *executor.Result) cli.Progress {
+	if !s.Kind.IsProbe() || s.Probe == nil {
+		return runProgress(s)
+	}
+	p := cli.Progress{What: s.Probe.Name()}
+	if recorded != nil && !scenario.Simulated(s.Backend) {
+		p.End = time.Now().Add(recorded.Params.End)
+	}
+	return p
 }
 
 // compareRecording compares a run with its recording. mismatch is "" if they agree.

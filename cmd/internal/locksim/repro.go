@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,12 +19,9 @@ import (
 	"github.com/lockproof/lockproof/internal/report"
 )
 
-// textWidth is the width at which text is wrapped.
-const textWidth = 80
-
 // indented wraps text, and indents it by two columns.
 func indented(text string) string {
-	return "  " + strings.ReplaceAll(humanize.Wrap(text, textWidth-2), "\n", "\n  ")
+	return "  " + strings.ReplaceAll(humanize.Wrap(text, cli.Width-2), "\n", "\n  ")
 }
 
 // showRace shows a race in the simulator and, if it has a live scenario, on a real server.
@@ -36,7 +34,9 @@ func showRace(cmd *cobra.Command, r search.Repro, o *outputFlags) error {
 	}
 	dir := cmp.Or(o.dir, filepath.Join("runs", r.Name))
 	w := cmd.OutOrStdout()
+	stage := cli.StatusOf(cmd.Context()).Begin("simulating", cli.Progress{What: "the race " + r.Name})
 	simulated, err := r.Simulate(cmd.Context())
+	stage.End()
 	if errors.Is(err, search.ErrNotReproduced) {
 		fmt.Fprintln(w, "UNKNOWN ", r.Name+":", err)
 		return cli.ExitError(exitUnknown)
@@ -44,20 +44,24 @@ func showRace(cmd *cobra.Command, r search.Repro, o *outputFlags) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "VIOLATION  the known race %s\n%s\n", r.Name, humanize.Wrap(r.Summary, textWidth))
+	fmt.Fprintf(w, "VIOLATION  the known race %s\n%s\n", r.Name, humanize.Wrap(r.Summary, cli.Width))
 	fmt.Fprintf(w, "\nIn the simulator (trace hash %016x)\n", simulated.TraceHash)
 	err = printRace(w, simulated, cmp.Or(o.dir, dir+"-sim"))
 	if r.Live.Backend != "" {
 		err = cmp.Or(err, showLive(cmd, r, dir))
 	}
-	fmt.Fprintf(w, "\n%s\n", humanize.Wrap(r.Explain, textWidth))
+	fmt.Fprintf(w, "\n%s\n", humanize.Wrap(r.Explain, cli.Width))
 	return cmp.Or[error](err, cli.ExitError(exitViolation))
 }
 
 // showLive shows a race on a real server. That depends on timing, so a miss is not an error.
 func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 	w := cmd.OutOrStdout()
+	stage := cli.StatusOf(cmd.Context()).Begin("running", cli.Progress{
+		What: "the race on " + r.Live.Backend, End: time.Now().Add(r.Live.WithDefaults().Length()), More: true, // it may take several tries
+	})
 	live, err := r.RunLive(cmd.Context(), lookup.Live()...)
+	stage.End()
 	switch {
 	case err != nil && cli.Interrupted(cmd.Context(), err):
 		fmt.Fprintln(w, "\nInterrupted before the race occurred on a real server.")

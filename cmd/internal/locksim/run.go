@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -172,7 +173,7 @@ func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
 		return err
 	}
 	f.seed.announce(cmd, out)
-	simulated, err := runCampaign(cmd.Context(), campaign, out)
+	simulated, err := runCampaign(cmd.Context(), campaign)
 	if err != nil {
 		return err
 	}
@@ -291,23 +292,45 @@ func (f *runFlags) campaign(cmd *cobra.Command) (campaign search.Campaign, err e
 }
 
 // runCampaign runs a campaign and shows its progress.
-func runCampaign(ctx context.Context, campaign search.Campaign, out *output) (*search.Summary, error) {
-	bar, label := &progressBar{}, "simulating"
+func runCampaign(ctx context.Context, campaign search.Campaign) (*search.Summary, error) {
+	name, where := "running", "on "+campaign.Base.Backend+", "
 	if scenario.Simulated(campaign.Base.Backend) {
 		defer tuneGC()()
-	} else {
-		label = "running on " + campaign.Base.Backend
+		name, where = "simulating", ""
 	}
-	if campaign.Budget > 0 {
-		bar = out.progress(label, int64(campaign.Budget/time.Second)+1)
-		began := time.Now()
-		campaign.Progress = func(_, failed int) { bar.set(int64(time.Since(began)/time.Second), failed, "") }
-	} else {
-		bar = out.progress(label, int64(campaign.Seeds))
-		campaign.Progress = func(done, failed int) { bar.set(int64(done), failed, "") }
+	began := time.Now()
+	progress := func(done, failed int) cli.Progress {
+		p := seedProgress(done, campaign.Seeds, failed)
+		p.What = where + p.What
+		if campaign.Budget > 0 {
+			p.End = began.Add(campaign.Budget)
+		} else if !scenario.Simulated(campaign.Base.Backend) && done == 0 { // there is no pace yet
+			p.End = began.Add(time.Duration(campaign.Seeds) * campaign.Base.Length())
+		}
+		return p
 	}
-	defer bar.done()
+	stage := cli.StatusOf(ctx).Begin(name, progress(0, 0))
+	defer stage.End()
+	campaign.Progress = func(done, failed int) { stage.Update(progress(done, failed)) }
 	return campaign.Run(ctx)
+}
+
+// seedProgress returns the progress of a campaign. The total is 0 if it has a budget.
+func seedProgress(done, total, failed int) cli.Progress {
+	seeds := humanize.Counted(done, "seed")
+	if total > 0 {
+		seeds = humanize.Count(int64(done)) + " of " + humanize.Counted(total, "seed")
+	}
+	return cli.Progress{What: fmt.Sprintf("%s, %s failed", seeds, humanize.Count(int64(failed))), Done: done, Total: total}
+}
+
+// runProgress returns the progress of a random run that begins now. Only a live run has a known length.
+func runProgress(s scenario.Scenario) cli.Progress {
+	p := cli.Progress{What: fmt.Sprintf("seed %d on %s", s.Seed, s.Backend)}
+	if !scenario.Simulated(s.Backend) {
+		p.End = time.Now().Add(s.Length())
+	}
+	return p
 }
 
 // tuneGC makes garbage collection less frequent until restore is called. Simulations have a
@@ -381,7 +404,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	}
 	section.NotTested = append(untestedKinds(omitted, subject), world.Unshared(subject, s.Settings(0))...)
 	f.seed.announce(cmd, out)
-	section.Summary, err = f.runLiveSeeds(cmd, out, subject, s, rate)
+	section.Summary, err = f.runLiveSeeds(cmd, subject, s, rate)
 	return section, err
 }
 
@@ -405,19 +428,19 @@ func untestedKinds(omitted []fault.Effect, subject subjects.Subject) (lines []st
 }
 
 // runLiveSeeds runs the seeds of s that the flags select. rate is the --clock-rate in ppm.
-func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subjects.Subject, s scenario.Scenario, rate int64) (_ *search.Summary, err error) {
+func (f *runFlags) runLiveSeeds(cmd *cobra.Command, subject subjects.Subject, s scenario.Scenario, rate int64) (_ *search.Summary, err error) {
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
 		// Run one seed at a time: concurrent runs would disturb each other's timing.
 		campaign := search.Campaign{Subject: subject, Base: s, Backends: lookup.Live(), First: f.seed.first, Budget: f.budget, ClockRatePPM: rate}
 		if f.budget == 0 {
 			campaign.Seeds = f.seeds
 		}
-		return runCampaign(cmd.Context(), campaign, out)
+		return runCampaign(cmd.Context(), campaign)
 	}
 	if s, err = s.Draw(subject, f.seed.first, rate); err != nil {
 		return nil, err
 	}
-	defer out.showTime("running on "+s.Backend, s.Length())()
+	defer cli.StatusOf(cmd.Context()).Begin("running", runProgress(s)).End()
 	r, err := random.Run(cmd.Context(), subject, s, lookup.Live()...)
 	if err != nil {
 		return nil, err

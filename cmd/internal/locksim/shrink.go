@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"time"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -16,6 +18,7 @@ import (
 // shrinkCampaign shrinks the failures of s, after it has saved and shown them.
 func (o *output) shrinkCampaign(ctx context.Context, subject subjects.Subject, s *search.Summary) {
 	defer tuneGC()()
+	defer beginShrinking(ctx).End()
 	o.noteEarlyEnd(ctx, s.Shrink(ctx, subject, func() { o.announceShrinking(report.Section{Summary: s}) }))
 }
 
@@ -25,12 +28,19 @@ func (o *output) shrinkRun(ctx context.Context, subject subjects.Subject, r *exe
 		return fmt.Errorf("the run does not fail, so it cannot be shrunk: its verdict is %s", r.Verdict.Verdict)
 	}
 	o.announceShrinking(report.Section{Summary: search.Summarize(r)})
+	stage := beginShrinking(ctx)
 	small, err := search.Shrink(ctx, subject, r)
+	stage.End()
 	o.noteEarlyEnd(ctx, err)
 	was, is := r.Scenario, small.Scenario
 	fmt.Fprintf(o.stderr, "faults: %d -> %d, duration: %s -> %s, clients: %d -> %d\n", len(was.Plan), len(is.Plan),
 		humanize.Duration(was.Duration.D()), humanize.Duration(is.Duration.D()), was.Clients, is.Clients)
 	return o.finish([]report.Section{{Summary: search.Summarize(small)}})
+}
+
+// beginShrinking begins the stage of shrinking, of which only the limit is known.
+func beginShrinking(ctx context.Context) *cli.Stage {
+	return cli.StatusOf(ctx).Begin("shrinking", cli.Progress{What: "what has failed", Deadline: time.Now().Add(search.ShrinkLimit)})
 }
 
 // announceShrinking saves and shows the failures of s as they were found, so that they outlive a

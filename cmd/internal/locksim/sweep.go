@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -157,15 +158,15 @@ func (f *sweepStartFlags) startSeeds(cmd *cobra.Command) error {
 	}
 	spec := fleet.NewSpec(campaign, build, f.rangeSize)
 	f.name = cmp.Or(f.name, defaultSweepName(f.subject, spec))
-	view, found := newSweepView(out, campaign), search.NewShardResult()
+	view, found := newSweepView(ctx, out.stderr, campaign.Seeds), search.NewShardResult()
 	var created time.Time
-	err = f.serve(ctx, spec, []string{"--workers", strconv.Itoa(f.workers)}, view, func(ctx context.Context, remote *fleet.Sweep) (err error) {
+	err = f.serve(ctx, spec, []string{"--workers", strconv.Itoa(f.workers)}, out.stderr, func(ctx context.Context, remote *fleet.Sweep) (err error) {
 		c := fleet.Collector{Sweep: remote, OnProgress: view.update, OnResult: view.printFailures}
 		created = remote.Created
 		found, err = c.Collect(ctx)
 		return err
 	})
-	view.bar.done()
+	view.stage.End()
 	if err != nil && len(found.Hashes) == 0 {
 		return out.finishEarly(ctx, f.subject, scenario.BackendSim, err)
 	}
@@ -271,6 +272,7 @@ another program, backend or ttl.`,
 			if !f.child {
 				return f.work(cmd.Context(), cmd)
 			}
+			cli.StatusOf(cmd.Context()).Stop() // the parent shows the progress
 			ctx, cancel := context.WithCancel(cmd.Context())
 			defer cancel()
 			go func() { // returns when the parent exits
@@ -314,7 +316,13 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	host, _ := os.Hostname() // it only labels messages
 	w := &fleet.Worker{Sweep: remote, Name: cmp.Or(host, "worker") + "-" + strconv.Itoa(os.Getpid())}
 	w.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", cli.Line(line)) }
+	stage := cli.StatusOf(ctx).Begin("working", cli.Progress{What: "joining sweep " + remote.Name})
+	defer stage.End()
+	// A worker cannot know how much of the sweep will fall to it, so it promises no time.
+	var jobs atomic.Int64
+	w.OnDone = func() { stage.Update(cli.Progress{What: humanize.Counted(jobs.Add(1), "job") + " done"}) }
 	joined := func() {
+		stage.Update(cli.Progress{What: "0 jobs done"})
 		if !f.child {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s joined sweep %s\n", w.Name, remote.Name)
 		}

@@ -1,12 +1,13 @@
 package locksim
 
 import (
+	"context"
 	"fmt"
-	"sync"
-	"time"
+	"io"
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/explore/search"
@@ -14,63 +15,36 @@ import (
 	"github.com/lockproof/lockproof/internal/report"
 )
 
-// sweepView shows the progress of a sweep: a bar on a terminal, and periodic lines otherwise.
+// sweepView shows the progress and the failures of a sweep.
 type sweepView struct {
-	out      *output
-	campaign search.Campaign
-	bar      *progressBar
-	last     fleet.Progress
-
-	started time.Time
-	before  int                              // seeds that were run before this command
-	printf  func(format string, args ...any) // see progressLines
+	stderr io.Writer
+	seeds  int // in the whole sweep
+	stage  *cli.Stage
+	last   fleet.Progress
+	// updated reports whether the stored results have been read.
+	updated bool
 	seen    map[string]bool
-
-	mu sync.Mutex
-}
-
-// Write writes lines above the bar. It is safe for concurrent use.
-func (v *sweepView) Write(lines []byte) (int, error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.bar.above(v.out.stderr).Write(lines)
 }
 
 // maxListed limits the failure mechanisms and replay lines that are printed.
 const maxListed = 10
 
-func newSweepView(out *output, campaign search.Campaign) *sweepView {
-	return &sweepView{out: out, campaign: campaign, bar: out.progress("sweep", int64(campaign.Seeds)), before: -1, seen: map[string]bool{}}
+// newSweepView begins to show progress. The caller must end the view's stage.
+func newSweepView(ctx context.Context, stderr io.Writer, seeds int) *sweepView {
+	stage := cli.StatusOf(ctx).Begin("sweeping", cli.Progress{What: "reading the stored results"})
+	return &sweepView{stderr: stderr, seeds: seeds, stage: stage, seen: map[string]bool{}}
 }
 
 // update is called with the stored results, and after each new one.
 func (v *sweepView) update(p fleet.Progress) {
-	now := time.Now()
-	if v.before < 0 {
-		v.before, v.started, v.printf = p.Seeds, now, progressLines(v)
-		if p.Seeds > 0 {
-			fmt.Fprintf(v, "reusing stored results for %s of %s (same code and settings)\n",
-				humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.campaign.Seeds), "seed"))
-		}
+	if !v.updated && p.Seeds > 0 {
+		fmt.Fprintf(v.stderr, "reusing stored results for %s of %s (same code and settings)\n",
+			humanize.Count(int64(p.Seeds)), humanize.Counted(v.seeds, "seed"))
 	}
-	v.last = p
-	text := v.rate(now)
-	v.bar.set(int64(p.Seeds), p.Failed, text)
-	if v.bar.progress == nil {
-		v.printf("%s of %s, %s failed%s", humanize.Count(int64(p.Seeds)),
-			humanize.Counted(int64(v.campaign.Seeds), "seed"), humanize.Count(int64(p.Failed)), text)
-	}
-}
-
-// rate formats the throughput and the estimated time left.
-func (v *sweepView) rate(now time.Time) string {
-	text := fmt.Sprintf(", %d in flight", v.last.InFlight)
-	done, took := v.last.Seeds-v.before, now.Sub(v.started)
-	if done == 0 || took < time.Second {
-		return text
-	}
-	left := time.Duration(float64(took) / float64(done) * float64(v.campaign.Seeds-v.last.Seeds))
-	return fmt.Sprintf("%s, %.0f seeds/s, %s left", text, float64(done)/took.Seconds(), left.Round(time.Second))
+	v.last, v.updated = p, true
+	progress := seedProgress(p.Seeds, v.seeds, p.Failed)
+	progress.What += fmt.Sprintf(", %d in flight", p.InFlight)
+	v.stage.Update(progress)
 }
 
 // printFailures prints each new failure mechanism once.
@@ -84,7 +58,7 @@ func (v *sweepView) printFailures(shard *search.ShardResult) {
 			continue
 		}
 		v.seen[what] = true
-		fmt.Fprintf(v, "seed %d failed, %s\n", m.First, humanize.Line(what))
+		fmt.Fprintf(v.stderr, "seed %d failed, %s\n", m.First, humanize.Line(what))
 	}
 }
 

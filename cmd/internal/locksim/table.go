@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -18,9 +19,9 @@ func (t *table) add(cells ...string) {
 	*t = append(*t, cells)
 }
 
-// format returns the table as text. It wraps one column, counted from 0, to fit in textWidth.
+// format returns the table as text. It wraps one column, counted from 0, to fit in cli.Width.
 func (t *table) format(wrapped int) string {
-	room := textWidth
+	room := cli.Width
 	for i := range (*t)[0] {
 		widest := 0
 		for _, row := range *t {

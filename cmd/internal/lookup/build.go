@@ -70,7 +70,7 @@ func needFull(ctx context.Context) (string, error) {
 	if _, err := exec.LookPath("go"); err != nil || builtPath() == "" {
 		return "", missing
 	}
-	fmt.Fprintf(os.Stderr, "building %s, which has the stores' SDKs; the first build takes several minutes\n", Full)
+	fmt.Fprintf(cli.StatusOf(ctx).Stderr(), "building %s, which has the stores' SDKs; the first build takes several minutes\n", Full)
 	path = builtPath()
 	return path, buildFull(ctx, Clone(), path)
 }
@@ -83,12 +83,13 @@ func buildFull(ctx context.Context, clone, path string) error {
 	// Build it under another name, since another process may run or build it meanwhile.
 	temp := fmt.Sprintf("%s.%d", path, os.Getpid())
 	defer os.Remove(temp)
+	defer cli.StatusOf(ctx).Begin("building", cli.Progress{What: Full}).End()
 	began := time.Now()
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", temp, "./cmd/"+Full)
 	cmd.Dir = clone
 	cmd.Env = append(os.Environ(), "GOWORK="+filepath.Join(clone, "go.work"), "GOOS="+runtime.GOOS, "GOARCH="+runtime.GOARCH)
-	cmd.Stdout = os.Stderr
-	cmd.Stderr = os.Stderr
+	cmd.Stderr = cli.StatusOf(ctx).Stderr()
+	cmd.Stdout = cmd.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it stops its compilers
 	cmd.WaitDelay = 5 * time.Second
 	err := cmd.Run()

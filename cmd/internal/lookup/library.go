@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
-	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/models"
@@ -31,7 +30,7 @@ func librarySubject(ctx context.Context, name, backendName string, defaults bool
 	if defaults {
 		command = []string{full, "adapter", libraries.DefaultsFlag, name}
 	}
-	s, err := world.Command(ctx, name, command...)
+	s, err := startProgram(ctx, name, command...)
 	if err != nil {
 		return s, err
 	}

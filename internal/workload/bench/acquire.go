@@ -271,7 +271,7 @@ func (b *benchmark) forEachRow(ctx context.Context, c AcquireConfig, each func(r
 			return err
 		}
 		for i, r := range rows {
-			c.progress("%d of %d: %s", i+1, len(rows), cellName(c.labels(r)))
+			c.progress(rowStep(i, len(rows), cellName(c.labels(r)), conditions(c.Faults).rowLimit(c.Duration)))
 			if err := each(r, func(t *tally) error { return a.measure(r, t) }); err != nil {
 				return err
 			}

@@ -83,7 +83,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	s.Kind = registry.ForSubject(c.Subject).Kind()
 	play, measureCrash := c.applicationFuncs(ctx, s.Kind)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
-	c.progress("measuring the application")
+	c.progress(Step{Text: "how the replicas work, and recover from a crash"})
 	// Run the application without a fault and with a crash, to learn its timing (the profile).
 	calm, crash, err := replica.Measure(ctx, play, s, false, measureCrash)
 	if err != nil {
@@ -107,7 +107,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		params = tasks.Params
 	}
 	for i, failure := range failures {
-		c.progress("%d of %d: %s", i+1, len(failures), failure)
+		c.progress(rowStep(i, len(failures), string(failure), 0))
 		s.Probe = &script.Probe{
 			Script:  replica.InTurn,
 			Point:   script.Point{Step: step},

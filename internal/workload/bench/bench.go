@@ -47,9 +47,25 @@ type Target struct {
 	TTL time.Duration
 	// RenewEvery is how often the lock is asked to renew its lease. Zero means a third of the ttl.
 	RenewEvery time.Duration
-	// Progress, if not nil, is called whenever a new part of the benchmark begins, with a short
-	// description of that part.
-	Progress func(step string)
+	// Progress, if not nil, is called whenever a new part of the benchmark begins.
+	Progress func(Step)
+}
+
+// A Step is a part of a benchmark that has just begun.
+type Step struct {
+	// Text describes it briefly.
+	Text string
+	// Done of Total similar steps are finished. Both are 0 for a step that stands alone.
+	Done, Total int
+	// More is set if further work follows those steps.
+	More bool
+	// Limit is the sum of the time limits of this step and those that follow, or 0 if it is unknown.
+	Limit time.Duration
+}
+
+// rowStep returns the step that measures row i of n. The time limit of each row may be 0, for none.
+func rowStep(i, n int, name string, limit time.Duration) Step {
+	return Step{Text: fmt.Sprintf("%d of %d: %s", i+1, n, name), Done: i, Total: n, Limit: time.Duration(n-i) * limit}
 }
 
 // scenario returns the executor's description of a run of t with the given number of clients.
@@ -87,10 +103,10 @@ func (t Target) displayName() string {
 	return t.Subject.Name
 }
 
-// progress formats a message and passes it to t.Progress, unless t.Progress is nil.
-func (t Target) progress(format string, args ...any) {
+// progress passes s to t.Progress, unless t.Progress is nil.
+func (t Target) progress(s Step) {
 	if t.Progress != nil {
-		t.Progress(fmt.Sprintf(format, args...))
+		t.Progress(s)
 	}
 }
 
@@ -113,7 +129,7 @@ func newBenchmark(kind result.Kind, t Target) *benchmark {
 // run starts n clients of the target t, and calls the play function to drive them. The skewed
 // parameter lists the clients whose wall clocks that function may offset.
 func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play func(*session) error) error {
-	t.progress("starting %s", humanize.Counted(n, "client"))
+	t.progress(Step{Text: "starting " + humanize.Counted(n, "client")})
 	return cmp.Or(t.Lab, &b.lab).Run(ctx, executor.RunSpec{
 		Subject:  t.Subject,
 		Scenario: t.scenario(n),

@@ -159,8 +159,8 @@ func TestInterruptionKeepsWhatWasMeasured(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		t.Cleanup(cancel)
 		target := reference(t)
-		target.Progress = func(s string) {
-			if strings.Contains(s, step) {
+		target.Progress = func(s bench.Step) {
+			if strings.Contains(s.Text, step) {
 				cancel()
 			}
 		}

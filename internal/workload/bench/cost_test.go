@@ -68,8 +68,8 @@ func TestPeersDoesNotCountWhatItCannotSee(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	target := bench.Target{Subject: programs[0], Backend: "none", Backends: []backend.Kind{backend.None()}}
-	target.Progress = func(step string) {
-		if strings.Contains(step, "exec:b") { // one program is enough
+	target.Progress = func(step bench.Step) {
+		if strings.Contains(step.Text, "exec:b") { // one program is enough
 			cancel()
 		}
 	}

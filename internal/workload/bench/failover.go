@@ -137,7 +137,7 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 		}
 		for i, failure := range f.c.Failures {
 			for j, faults := range all {
-				c.progress("%d of %d: %s", i*len(all)+j+1, len(f.c.Failures)*len(all), cellName(labels(failure, faults)))
+				c.progress(rowStep(i*len(all)+j, len(f.c.Failures)*len(all), cellName(labels(failure, faults)), all.rowLimit(f.c.Duration)))
 				// calibration has the overlaps that newFailer saw while it found out whether the lock renews
 				// its leases. They belong to no cell, but must not go unreported, so the first cell counts
 				// them.

@@ -81,6 +81,14 @@ func clockSkew(d time.Duration) fault.Plan {
 // set.
 type conditions []fault.Plan
 
+// rowLimit returns the time limit d of a row, or 0 if a row may overrun it to cover a cycle of partitions.
+func (c conditions) rowLimit(d time.Duration) time.Duration {
+	if slices.ContainsFunc(c, func(p fault.Plan) bool { return size(p, fault.Partition) > 0 }) {
+		return 0
+	}
+	return d
+}
+
 // validate returns an error if c has the same set twice, or has an invalid fault. A fault is
 // invalid if it is malformed, too large, or not among the [Conditions].
 func (c conditions) validate() error {

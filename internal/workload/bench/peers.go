@@ -150,8 +150,9 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 			i = len(targets) - 1 - i
 		}
 		t := targets[i]
-		t.Progress = func(step string) {
-			c.progress("round %d of %d, %s: %s", turn/len(targets)+1, rounds, names[i], step)
+		t.Progress = func(Step) {
+			text := fmt.Sprintf("acquires of %s, round %d of %d", names[i], turn/len(targets)+1, rounds)
+			c.progress(Step{Text: text, Done: turn, Total: rounds * len(targets), More: true})
 		}
 		err = b.forEachRow(ctx, c.acquireConfig(t), func(r row, measure func(*tally) error) error {
 			return measure(&tallies[slices.Index(c.acquireConfig(t).Cases, r.Case)*len(targets)+i])
@@ -169,7 +170,7 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	// Measure the failovers, one lock after another.
 	for i := 0; i < len(targets) && err == nil; i++ {
 		t := targets[i]
-		t.Progress = func(step string) { c.progress("failover, %s: %s", names[i], step) }
+		t.Progress = func(Step) { c.progress(rowStep(i, len(targets), "failover of "+names[i], 0)) }
 		f := FailoverConfig{
 			Target:   t,
 			Failures: []fault.Effect{fault.Crash},

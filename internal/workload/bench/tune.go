@@ -312,7 +312,7 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 		// clients' wall clocks. If a skew has cost a holder its lock or caused an overlap, run up to
 		// skewRounds rounds in all, to narrow down how much skew is harmless.
 		for round := 0; err == nil && (round < searchRounds || set.skew.failed > 0 && round < skewRounds); round++ {
-			target.progress("ttl %s, round %d", s.TTL, round+1)
+			target.progress(Step{Text: fmt.Sprintf("ttl %s, round %d", s.TTL, round+1), Done: round, Total: max(searchRounds, round+1), More: true})
 			err = s.runRound(set, s.searchTrials(set, round, need))
 		}
 		return err
@@ -350,7 +350,7 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 		}
 		defer end()
 		for round := 0; round < rounds && refutation == "" && err == nil; round++ {
-			target.progress("ttl %s, final trial, round %d of %d", s.TTL, round+1, rounds)
+			target.progress(Step{Text: fmt.Sprintf("ttl %s, final trial, round %d of %d", s.TTL, round+1, rounds), Done: round, Total: rounds})
 			var trials []trial
 			if round == 0 {
 				trials = append(trials, s.failoverTrial(set, searchRounds))

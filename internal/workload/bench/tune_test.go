@@ -120,8 +120,8 @@ func TestTuneTriesResets(t *testing.T) {
 func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 	t.Parallel()
 	inTrial, starts := false, 0
-	progress := func(step string) {
-		if strings.HasPrefix(step, "starting") {
+	progress := func(step bench.Step) {
+		if strings.HasPrefix(step.Text, "starting") {
 			starts++
 			inTrial = starts > 1
 		}
@@ -150,7 +150,7 @@ func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
 	t.Parallel()
 	rounds := 0
 	target := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[rounds == 3] })
-	target.Progress = func(step string) { rounds += strings.Count(step, "final trial") }
+	target.Progress = func(step bench.Step) { rounds += strings.Count(step.Text, "final trial") }
 	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
 	wantText(t, must(t)(bench.Tune(t.Context(), c)).Answer, "No advice")
 }

@@ -79,7 +79,7 @@ func cmdRejects(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	before := scriptFiles(ts)
 	wantExit(ts, 3, args[:arrow])
-	stderr := regexp.MustCompile(`^(measuring: .*\n)*`).ReplaceAllString(ts.ReadFile("stderr"), "")
+	stderr := WithoutProgress(ts.ReadFile("stderr"))
 	if ts.ReadFile("stdout") != "" || !regexp.MustCompile(`^`+args[0]+`: .*\n$`).MatchString(stderr) {
 		ts.Fatalf("want one line on standard error and no other output")
 	}
