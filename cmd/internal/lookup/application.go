@@ -67,6 +67,7 @@ func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 // Args is a cobra.PositionalArgs that takes the arguments after "--" for the command, and --ttl for its lease.
 func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	f.Command = args
+	f.Unmatched = tellUnmatched(cmd.ErrOrStderr(), cmd.Root().Name())
 	changed := cmd.Flags().Changed
 	described := slices.ContainsFunc([]string{"work", "task", "done", "delivery", "setup", "load", "env"}, changed)
 	switch {

@@ -1,0 +1,31 @@
+package lookup
+
+import (
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/internal/humanize"
+)
+
+// tellUnmatched returns a subjects.Application.Unmatched that writes a notice to w. It writes one for each
+// flag, however many runs report it. The notice begins with the name of the command.
+func tellUnmatched(w io.Writer, command string) func(flag string, output []string) {
+	var told sync.Map
+	return func(flag string, output []string) {
+		if _, again := told.LoadOrStore(flag, true); again {
+			return
+		}
+		printed := "The program has printed no line."
+		if len(output) > 0 {
+			printed = "The program last printed:"
+		}
+		notice := fmt.Sprintf("%s: No line or request has matched %s yet; still waiting. %s", command, flag, printed)
+		notice = humanize.Wrap(notice, cli.Width)
+		for _, line := range output {
+			notice += "\n" + humanize.Shorten("  "+humanize.Line(line), cli.Width)
+		}
+		fmt.Fprintln(w, notice)
+	}
+}
