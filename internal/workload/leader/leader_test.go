@@ -216,6 +216,23 @@ func TestJobWithABacklogRepeatsNothing(t *testing.T) {
 	}
 }
 
+// The job looks for its marker before it takes the lock, and so runs twice. The first replica never exits once
+// the job is done, so a run of that replica alone does not show how many parts the job has.
+func TestRepeatedJobWhosePartsAreUnknownIsNotOK(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const job = "test -e {shared}/done && { test {name} = replica-0 && exec sleep 600; exit 0; }; " +
+		"flock {shared}/lock sh -c 'for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; touch {shared}/done'"
+	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "in-turn")
+	if err != nil {
+		t.Fatal(err)
+	}
+	apptest.SkipIfStalled(t, s)
+	if got, _ := s.Verdict(); got == verdict.OK {
+		t.Errorf("the verdict is OK, with %+v", s.Profile.Work)
+	}
+}
+
 // The backlog outlasts the first run, so the job seems to have work at all times. A probe then drains it.
 func TestDrainedBacklogIsNoStuckLock(t *testing.T) {
 	slow.Test(t)

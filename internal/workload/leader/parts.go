@@ -39,6 +39,14 @@ func runsOutOfWork(h history.Events) bool {
 	return false
 }
 
+// partsUnknown is recorded in the first run if it is left open whether the job has repeated itself.
+const partsUnknown = "several replicas did the job, and one that ran alone neither did as many parts nor found the job done"
+
+// hasUnknownParts reports whether measureParts has recorded partsUnknown in r.
+func hasUnknownParts(r *executor.Result) bool {
+	return slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpSkip && e.Detail == partsUnknown })
+}
+
 // measureParts runs one replica of app alone on a new server, until it has worked in more processes
 // than all replicas of r have, or its work ceases. It records the outcome in the profile of r.
 func measureParts(ctx context.Context, app *subjects.Application, r *executor.Result, backends []backend.Kind) error {
@@ -57,6 +65,9 @@ func measureParts(ctx context.Context, app *subjects.Application, r *executor.Re
 		work.Parts = len(parts)
 	case work.Once > 0:
 		work.Parts = worked // nothing shows that the job needs fewer
+		if len(parts) < worked {
+			r.AddEvents(history.Events{{At: int64(r.Params.End), Op: history.OpSkip, Phase: history.Info, Detail: partsUnknown}})
+		}
 	}
 	r.Scenario.Probe.Profile.Work = *work
 	return nil

@@ -34,6 +34,9 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	if err := e.MeasureApplication(ctx, MeasureCrash, e.planEarly, e.needsTakeover); err != nil {
 		return err
 	}
+	if hasUnknownParts(e.Calm) {
+		e.Incomplete = partsUnknown
+	}
 	e.checkDeclaration()
 	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
 	// Call noteNoTakeover even after an error, because the user may still get a summary of the probes
