@@ -267,6 +267,7 @@ func TestInterruptWithdrawsNothing(t *testing.T) {
 	r.Params.Contract.Lease = history.Renewed
 	e.named["leader/0/crash"].optional = false
 	e.addEarly(r)
+	e.queuePlan() // the measured profile gives the takeover more time than the run has waited
 	e.interrupted = true
 	s := e.summarize()
 	if len(v.found) != 1 || len(s.Findings) != 1 || !s.Findings[0].Unconfirmed {

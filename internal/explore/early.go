@@ -73,6 +73,10 @@ func (e *engine) revise(x *entry, r run) run {
 		r.short = false
 	case waited && x.plays(played) && r.Outcome.Status == played.Outcome.Status:
 		r.short = false
+	case !workload.Accuses(r.Result):
+		// What was overdue by the guess is not refuted by a longer limit, but only by a longer wait.
+		r.Result = played.Clone()
+		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return !r.sample && r.hasWaitedLong(s) })
 	default:
 		// A script keeps its events far enough apart for the limits of its own profile, but not for longer ones.
 		r.guessed = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return !accusesOf(played, s) })

@@ -92,31 +92,12 @@ func (m *Meter) Read() Reading {
 	case sum.Planned == 0:
 	case !sum.deadline.IsZero() && budget <= 0:
 	case budget > 0 && (left == 0 || left > budget || sum.more):
-		parts = append(parts, "at most "+roughly(budget)+" left")
+		parts = append(parts, "at most "+humanize.TimeLeft(budget)+" left")
 	case left > 0 && sum.more:
-		parts = append(parts, "at least "+roughly(left)+" left")
+		parts = append(parts, "at least "+humanize.TimeLeft(left)+" left")
 	case left > 0:
-		parts = append(parts, "about "+roughly(left)+" left")
+		parts = append(parts, "about "+humanize.TimeLeft(left)+" left")
 	}
 	r.Detail = strings.Join(parts, ", ")
 	return r
-}
-
-// roughly formats a time that is left, rounded up so that its digits do not flicker: "4s", "35s",
-// "1m20s", "12m".
-func roughly(d time.Duration) string {
-	unit := time.Minute
-	switch {
-	case d < 10*time.Second:
-		unit = time.Second
-	case d < time.Minute:
-		unit = 5 * time.Second
-	case d < 5*time.Minute:
-		unit = 10 * time.Second
-	}
-	d = (d + unit - 1).Truncate(unit)
-	if d%time.Minute == 0 {
-		return fmt.Sprintf("%dm", d/time.Minute)
-	}
-	return d.String()
 }

@@ -53,7 +53,7 @@ func (e *engine) enqueue(x *entry) {
 	part := firstRuns
 	retries := countUndecided(x.runs)
 	switch {
-	case slices.ContainsFunc(x.failures, (*failure).needsRepetition), !x.Ran() && e.wasShownIn(x):
+	case slices.ContainsFunc(x.failures, (*failure).needsRepetition), !x.Ran() && len(x.failures) > 0:
 		at = executor.Fresh
 		part = confirmations
 		// A confirmation should come soon, so only its last chance waits until few other probes run.

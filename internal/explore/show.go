@@ -87,11 +87,6 @@ func (e *engine) wasShown(g *group) bool {
 	})
 }
 
-// wasShownIn reports whether a finding was shown with a run of x, and has not been withdrawn.
-func (e *engine) wasShownIn(x *entry) bool {
-	return slices.ContainsFunc(e.shown, func(s *announcement) bool { return s.status != withdrawn && s.entry == x })
-}
-
 // count updates the numbers of findings in the progress.
 func (e *engine) count() {
 	fails := func(g *group) bool { return g.confirmed && !g.accepted && e.wasShown(g) }

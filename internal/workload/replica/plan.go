@@ -114,7 +114,8 @@ func (e *Planner) MeasureApplication(
 	skipped := false
 	measureIfNeeded := func(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool) (*executor.Result, error) {
 		planEarly()
-		if skipped = e.SelectsOnly(func(p script.Probe) bool { return !needsTakeover(p) }); skipped {
+		skipped = e.SelectsOnly(func(p script.Probe) bool { return !needsTakeover(p) })
+		if skipped {
 			return nil, nil
 		}
 		return e.repeatingCrash(measureCrash)(ctx, play, s, m, strict)
