@@ -15,6 +15,8 @@
 // servers, such as etcd, are in the module internal/servers. Their Stores need an SDK, which is the
 // Go client library of a server.
 //
+// A [Pool] lets one run after another use the same server.
+//
 // [Find] looks up a backend by name, in a list of Kinds that the caller supplies. Package locktest,
 // which runs in a user's Go tests, cannot know which backends the user has imported. So it looks
 // them up through package backend/linked instead.

@@ -121,6 +121,12 @@ type Servers struct {
 	Inject Faults
 	// Stop implements Close. It is nil if there is nothing to stop or remove.
 	Stop func() error
+	// Clear, if set, removes the namespace and leaves the server running, for a [Pool]. It returns nil only if
+	// no later client could tell that the server has been used. It may be called again.
+	Clear func(ctx context.Context) error
+	// Reopen is like Kind.Open on this server, after Clear has succeeded. Its result replaces these Servers.
+	// After an error, they must still be closed.
+	Reopen func(ctx context.Context, o Options) (*Servers, error)
 }
 
 // Describe implements Instance.
