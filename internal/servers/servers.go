@@ -42,17 +42,26 @@ func openServer(ctx context.Context, server local.Kind, o backend.Options) (back
 	if err != nil {
 		return nil, err
 	}
-	var faults backend.Faults
-	if !server.Volatile {
-		faults, err = setup.Faults(ctx, o, p)
-	}
-	if err == nil {
-		err = p.CreateNamespace(ctx, o.Namespace)
-	}
+	instance, err := openOn(ctx, server, p, o)
 	if err != nil {
 		return nil, errors.Join(err, p.Stop())
 	}
-	return &backend.Servers{Description: p.Describe(), HostPorts: []string{p.Address()}, Access: p.Access, Inject: faults, Stop: p.Stop}, nil
+	return instance, nil
+}
+
+// openOn creates the namespace on p, which is a running server of the given kind.
+func openOn(ctx context.Context, server local.Kind, p *local.Process, o backend.Options) (s *backend.Servers, err error) {
+	s = &backend.Servers{Description: p.Describe(), HostPorts: []string{p.Address()}, Access: p.Access, Stop: p.Stop}
+	s.Clear = func(ctx context.Context) error { return p.Clear(ctx, o.Namespace) }
+	s.Reopen = func(ctx context.Context, o backend.Options) (*backend.Servers, error) {
+		return openOn(ctx, server, p, o)
+	}
+	if !server.Volatile {
+		if s.Inject, err = setup.Faults(ctx, o, p); err != nil {
+			return nil, err
+		}
+	}
+	return s, p.CreateNamespace(ctx, o.Namespace)
 }
 
 // storeOnly returns a backend that is of no use without its store. Only package sdk can open it.

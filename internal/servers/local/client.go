@@ -49,9 +49,10 @@ type httpRequest struct {
 	method, url, body string
 	header            http.Header
 	tls               *tls.Config
+	via               *http.Transport // if set, it replaces tls, and may keep the connection
 }
 
-// send returns the body of the response. A status other than 2xx is an error. It uses a connection
+// send returns the body of the response. A status other than 2xx is an error. By default it uses a connection
 // of its own, and no proxy.
 func (r httpRequest) send(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -67,7 +68,7 @@ func (r httpRequest) send(ctx context.Context) ([]byte, error) {
 	if r.header != nil {
 		request.Header = r.header
 	}
-	response, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: r.tls}).RoundTrip(request)
+	response, err := cmp.Or(r.via, &http.Transport{DisableKeepAlives: true, TLSClientConfig: r.tls}).RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}

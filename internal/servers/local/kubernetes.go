@@ -55,29 +55,53 @@ func prepareKubernetes(ctx context.Context, program string, dir *tempdir.Dir) (*
 	if p.needs, err = etcd.Start(ctx); err != nil {
 		return nil, err
 	}
-	request := func(address, path, body string) httpRequest {
-		header := http.Header{"Authorization": {"Bearer " + p.Access.Token}, "Content-Type": {"application/json"}}
-		return httpRequest{url: "https://" + address + path, body: body, header: header, tls: p.Access.TLS}
-	}
+	s := &apiServer{etcd: p.needs.Address(), access: access}
 	p.command = func(port int) (*exec.Cmd, error) {
-		return exec.Command(program, apiServerFlags(dir.Path(), p.needs.Address(), port)...), nil
+		return exec.Command(program, apiServerFlags(dir.Path(), s.etcd, port)...), nil
 	}
-	// The certificate proves that a response is from this server.
 	p.ping = func(ctx context.Context, address string, _ *childProcess) (string, error) {
-		for _, path := range []string{"/readyz", "/api/v1/namespaces/default"} {
-			if _, err := request(address, path, "").send(ctx); err != nil {
-				return "", err
-			}
-		}
-		var version struct{ GitVersion string }
-		err := request(address, "/version", "").decode(ctx, &version)
-		return "kube-apiserver " + version.GitVersion + " with etcd, without controllers", err
+		return s.ping(ctx, address)
 	}
-	p.create = func(ctx context.Context, address, name string) error {
-		_, err := request(address, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q}}`, name)).send(ctx)
-		return err
-	}
+	p.create, p.clear = s.create, s.clear
 	return p, nil
+}
+
+// An apiServer talks to a kube-apiserver and its etcd.
+type apiServer struct {
+	etcd   string // host:port
+	access subject.Credentials
+	// initial has the objects that the server had when it first responded; see the method objects.
+	initial map[string]string
+}
+
+// ping implements Process.ping. The certificate proves that a response is from this server.
+func (s *apiServer) ping(ctx context.Context, address string) (_ string, err error) {
+	// The server creates this Service last, when it is ready already.
+	for _, path := range []string{"/readyz", "/api/v1/namespaces/default/services/kubernetes"} {
+		if _, err := s.request(address, path, "").send(ctx); err != nil {
+			return "", err
+		}
+	}
+	if s.initial == nil {
+		if s.initial, err = s.objects(ctx); err != nil {
+			return "", err
+		}
+	}
+	var version struct{ GitVersion string }
+	err = s.request(address, "/version", "").decode(ctx, &version)
+	return "kube-apiserver " + version.GitVersion + " with etcd, without controllers", err
+}
+
+// create implements Process.create.
+func (s *apiServer) create(ctx context.Context, address, namespace string) error {
+	_, err := s.request(address, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q}}`, namespace)).send(ctx)
+	return err
+}
+
+// request returns an administrator's request to the server at address.
+func (s *apiServer) request(address, path, body string) httpRequest {
+	header := http.Header{"Authorization": {"Bearer " + s.access.Token}, "Content-Type": {"application/json"}}
+	return httpRequest{url: "https://" + address + path, body: body, header: header, tls: s.access.TLS}
 }
 
 // writeCredentials writes the server's certificate, key and tokens to dir, and returns the

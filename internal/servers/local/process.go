@@ -50,7 +50,9 @@ type Process struct {
 	ping func(ctx context.Context, address string, c *childProcess) (description string, err error)
 	// create creates a namespace. It is nil if clients need none.
 	create func(ctx context.Context, address, namespace string) error
-	quit   os.Signal // requests a graceful shutdown
+	// clear implements Clear. It is nil unless a start is costly, and all that a client can leave behind can be found.
+	clear func(ctx context.Context, address string, namespaces []string) error
+	quit  os.Signal // requests a graceful shutdown
 	// abort ends the server without saving its data. It is nil if quit is as quick.
 	abort os.Signal
 	// now asks the server at address for its wall clock. It is nil if the server cannot tell.
@@ -62,6 +64,7 @@ type Process struct {
 
 	mu      sync.Mutex
 	local   *childProcess   // nil while shut down
+	starts  int             // how often the server has come up
 	clock   *faketime.Clock // nil unless FakeClock has succeeded
 	ports   reservation
 	portErr error // of extraPort
@@ -106,6 +109,25 @@ func (p *Process) CreateNamespace(ctx context.Context, name string) error {
 		return nil
 	}
 	return p.create(ctx, p.Address(), name)
+}
+
+// Clear removes the given namespaces, and returns nil only if clients then find the server as it was when it
+// started. The server must have no clients. After an error it is fit only to be stopped.
+//
+// Only a Kubernetes API server can be cleared, and only if it was never shut down.
+func (p *Process) Clear(ctx context.Context, namespaces ...string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.clear == nil:
+		return fmt.Errorf("servers: clear %s: %w", p.name, errors.ErrUnsupported)
+	case p.local == nil || p.starts > 1 || p.local.exitError() != nil:
+		return fmt.Errorf("servers: clear %s: it has been down", p.name)
+	}
+	if err := p.clear(ctx, p.Address(), namespaces); err != nil {
+		return fmt.Errorf("servers: clear %s: %w", p.name, err)
+	}
+	return nil
 }
 
 // Address returns the server's host:port.
@@ -176,6 +198,7 @@ func (p *Process) launch(ctx context.Context, port int) error {
 				p.description = description
 			}
 			p.local = local
+			p.starts++
 			return nil
 		}
 		select {

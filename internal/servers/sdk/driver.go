@@ -92,6 +92,15 @@ func (d driver) start(ctx context.Context, k backend.Kind, o backend.Options) (b
 	if err != nil {
 		return nil, err
 	}
+	instance, err := d.openOn(ctx, k, s, o)
+	if err != nil {
+		return nil, errors.Join(err, s.Stop())
+	}
+	return instance, nil
+}
+
+// openOn creates the namespace on s, which is a running server of k.
+func (d driver) openOn(ctx context.Context, k backend.Kind, s *container.Server, o backend.Options) (_ *backend.Servers, err error) {
 	instance := &backend.Servers{Description: d.layer + s.Describe(), Dial: d.connector(s, o), Stop: s.Stop}
 	if s.Address() != "" {
 		instance.HostPorts = []string{s.Address()}
@@ -103,7 +112,11 @@ func (d driver) start(ctx context.Context, k backend.Kind, o backend.Options) (b
 		err = d.administer(ctx, s, o, func(c *client) task { return c.create })
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.Stop())
+		return nil, err
+	}
+	if p := s.Local(); p != nil {
+		instance.Clear = func(ctx context.Context) error { return p.Clear(ctx, o.Namespace, setup.BaselineNamespace(o)) }
+		instance.Reopen = func(ctx context.Context, o backend.Options) (*backend.Servers, error) { return d.openOn(ctx, k, s, o) }
 	}
 	if s.Shared() {
 		drop := func(ctx context.Context) error {
