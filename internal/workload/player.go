@@ -48,7 +48,8 @@ type Assignment struct {
 	Subject string
 	// Probe is the probe to play.
 	Probe script.Probe
-	// Placement says which clients may use processes that have served other probes.
+	// Placement says which clients may use processes that have served other probes. For an
+	// application, executor.Fresh, which is the zero value, also asks for a new server.
 	Placement executor.Placement
 	// Retries counts the earlier runs of the probe that ended without a verdict. A busy host may have
 	// spoiled those runs. So each retry halves the number of probes that may run beside this one.

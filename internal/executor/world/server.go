@@ -64,7 +64,7 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	// the subject must open its own connections (RealServer), because a lock that uses a Store never
 	// depends on the server's clock.
 	o.ClockFaults = s.Probe != nil && s.Probe.Fault.Target == fault.Store && subject.RealServer
-	// Each probe of an application has a server of its own, which needs a settable clock only if
+	// Each probe of an application has a server to itself, which needs a settable clock only if
 	// the probe's fault sets that clock.
 	if subject.Application != nil {
 		o.ClockFaults = s.Probe.Fault.Effect == fault.StoreClock

@@ -39,7 +39,7 @@ func runsOutOfWork(h history.Events) bool {
 	return false
 }
 
-// measureParts runs one replica of app alone on a new server, until it has worked in more processes
+// measureParts runs one replica of app alone on an empty server, until it has worked in more processes
 // than all replicas of r have, or its work ceases. It records the outcome in the profile of r.
 func measureParts(ctx context.Context, app *subjects.Application, r *executor.Result, backends []backend.Kind) error {
 	s, worked := r.Scenario, countWorkers(r.History)

@@ -1,6 +1,6 @@
 package replica
 
-// This file runs one probe from beginning to end. It has the executor start a server and create the
+// This file runs one probe from beginning to end. It has the executor open a server and create the
 // replicas, runs the set-up command, the load and the probe's script, and completes the result.
 
 import (
@@ -71,7 +71,7 @@ type Hooks struct {
 	Assess func(*executor.Result)
 }
 
-// Play runs the group's probe on a new server, and returns the result, which the caller must still
+// Play runs the group's probe on an empty server, and returns the result, which the caller must still
 // pass to the checker. Play's errors are those of executor.Lab.Run, and include set-up errors. With an
 // error, the result has what happened until then, or is nil. A group can be played only once.
 //

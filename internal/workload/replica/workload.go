@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 )
@@ -27,24 +28,35 @@ func (Defaults) Prepare(subject subjects.Subject, s *scenario.Scenario) {
 type Play func(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error)
 
 // NewPlayer returns a player for the application s.Subject. The player calls the play function for
-// each probe.
+// each probe. A probe with the placement executor.Fresh gets a new server. Any other may get one that
+// was cleared after an earlier probe; see backend.Pool.
 func NewPlayer(s workload.Setting, play Play) workload.Player {
-	playProbe := func(
-		ctx context.Context, subject subjects.Subject, probe scenario.Scenario, backends []backend.Kind,
-	) (*executor.Result, error) {
-		return play(ctx, subject.Application, probe, backends)
-	}
-	return applicationPlayer{Player: workload.NewPlayer(s, playProbe), setting: s}
+	return &applicationPlayer{setting: s, play: play}
 }
 
 // An applicationPlayer is the workload.Player of an application. Each probe has processes of its own,
-// and normally a server too. They end with the probe.
+// which end with the probe. Normally it also has a server to itself, which is new or as good as new.
 type applicationPlayer struct {
-	workload.Player
 	setting workload.Setting
+	play    Play
+	servers backend.Pool
 }
 
-func (p applicationPlayer) Lane(script.Probe) workload.Lane {
+func (p *applicationPlayer) Play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
+	backends := p.setting.Backends
+	// Time is skipped only while all processes sleep, so an idle server would hold up the probes of others.
+	if a.Placement != executor.Fresh && !faketime.Skipping() {
+		backends = p.servers.Reusing(backends)
+	}
+	return p.play(ctx, p.setting.Subject.Application, s, backends)
+}
+
+// StopIdle does nothing, because no replica outlives its probe.
+func (*applicationPlayer) StopIdle() {}
+
+func (p *applicationPlayer) Close() error { return p.servers.Close() }
+
+func (p *applicationPlayer) Lane(script.Probe) workload.Lane {
 	if Collide(p.setting.Subject.Application, p.setting.Backend, p.setting.Backends) {
 		return workload.ServerLane
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
-// Play runs the probe s.Probe of the application app on a new server, and returns the result, which
+// Play runs the probe s.Probe of the application app on an empty server, and returns the result, which
 // the caller must still pass to the checker. Its errors are those of replica.Group.Play.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire, or came too late to
