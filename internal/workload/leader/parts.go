@@ -47,7 +47,7 @@ func hasUnknownParts(r *executor.Result) bool {
 	return slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpSkip && e.Detail == partsUnknown })
 }
 
-// measureParts runs one replica of app alone on a new server, until it has worked in more processes
+// measureParts runs one replica of app alone on an empty server, until it has worked in more processes
 // than all replicas of r have, or its work ceases. It records the outcome in the profile of r.
 func measureParts(ctx context.Context, app *subjects.Application, r *executor.Result, backends []backend.Kind) error {
 	s, worked := r.Scenario, countWorkers(r.History)
