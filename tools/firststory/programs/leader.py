@@ -46,7 +46,7 @@ class Redis:
         return line.strip() not in (b"$-1", b":0")
 
     def if_ours(self, command):
-        return self.call("EVAL", f"return redis.call('get','leader')==ARGV[1] and redis.call({command})", 0, IDENTITY)
+        return self.call("EVAL", f"return redis.call('get',KEYS[1])==ARGV[1] and redis.call({command})", 1, "leader", IDENTITY)
 
     def acquire(self):
         take = ["SET", "leader", IDENTITY, "PX", LEASE_SECONDS * 1000]
@@ -57,10 +57,10 @@ class Redis:
     def renew(self):
         if BUG == "blind-renewal":
             return self.call("PEXPIRE", "leader", LEASE_SECONDS * 1000)
-        return self.if_ours(f"'pexpire','leader',{LEASE_SECONDS * 1000}")
+        return self.if_ours(f"'pexpire',KEYS[1],{LEASE_SECONDS * 1000}")
 
     def release(self):
-        return self.call("DEL", "leader") if BUG == "exit-releases" else self.if_ours("'del','leader'")
+        return self.call("DEL", "leader") if BUG == "exit-releases" else self.if_ours("'del',KEYS[1]")
 
 
 class Kubernetes:
