@@ -153,9 +153,7 @@ func (r run) hasWaitedLong(s verdict.Symptom) bool {
 // whole run of the probe will meet it too, or else the workload that awaits the run.
 func (e *engine) recordEarly(x *entry, j *job, played report) {
 	if played.whole() {
-		r := e.newRun(played.result, j.began)
-		r.sample = j.Sample
-		x.early = append(x.early, r)
+		x.early = append(x.early, e.newRun(played.result, j))
 		e.weigh(x)
 	} else if played.err != nil {
 		e.unknown(x, played.result, played.err)

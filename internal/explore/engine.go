@@ -204,13 +204,14 @@ func (e *engine) addRun(x *entry, r run) {
 	e.outdated = e.outdated || len(x.failures) > 0
 }
 
-// newRun counts r as ended, and returns it as a run. began is the value of e.ended when r began.
-func (e *engine) newRun(r *executor.Result, began int) run {
+// newRun counts r, which is the result of j, as ended, and returns it as a run.
+func (e *engine) newRun(r *executor.Result, j *job) run {
 	if r.Outcome.Stray != "" {
 		e.NoteFirst("the adapter's standard output has lines that are no messages, such as: ", r.Outcome.Stray)
 	}
 	e.ended++
-	return run{Result: r, began: began, ended: e.ended, overloaded: e.queue.overloaded}
+	fresh := j.Placement == executor.Fresh || e.simulated()
+	return run{Result: r, began: j.began, ended: e.ended, overloaded: e.queue.overloaded, fresh: fresh, sample: j.Sample}
 }
 
 func (e *engine) Forget(p workload.Planned) {

@@ -95,6 +95,8 @@ type run struct {
 	overloaded bool
 	// early is set if the run began before the plan was complete, and may yet be weighed again; see early.go.
 	early bool
+	// fresh is set if the run shared no process and no server with an earlier one.
+	fresh bool
 	// sample is set if the run was part of the measurement.
 	sample bool
 	// short is set if the run may have waited too little, and so does not show that its probe passes.

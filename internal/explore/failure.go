@@ -152,9 +152,10 @@ func (f *failure) usedUp() bool {
 
 // needsRepetition reports whether the probe of f should run again, supposing that a finding depends
 // on f; see regroup. A violation is repeated to tell the user how often it happens. A symptom that
-// depends on timing is repeated to confirm it.
+// depends on timing is repeated to confirm it. One of the runs must be fresh, in case an earlier probe is to blame.
 func (f *failure) needsRepetition() bool {
-	return (f.symptom.Violates() || f.symptom.Timing) && !f.guessed() && !recurs(f.sightings) && !f.usedUp()
+	repeated := recurs(f.sightings) && slices.ContainsFunc(f.runs(), func(r run) bool { return r.fresh })
+	return (f.symptom.Violates() || f.symptom.Timing) && !f.guessed() && !repeated && !f.usedUp()
 }
 
 // guessed reports whether every sighting of f rests on a guess.

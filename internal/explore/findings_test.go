@@ -41,7 +41,7 @@ func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor
 
 // addResult plans the probe of r, and gives it r as a whole run.
 func (e *engine) addResult(r *executor.Result) {
-	e.addRun(e.add(*r.Scenario.Probe), e.newRun(r, e.ended))
+	e.addRun(e.add(*r.Scenario.Probe), e.newRun(r, &job{began: e.ended}))
 }
 
 // addEarly plans the probe of r, gives it r as an early run, and reviews the findings.

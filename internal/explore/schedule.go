@@ -224,7 +224,7 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 	if e.failedStarts >= maxFailedStarts {
 		return err
 	}
-	e.addRun(x, e.newRun(r, j.began))
+	e.addRun(x, e.newRun(r, j))
 	e.weigh(x)
 	if e.retries(x) {
 		e.enqueue(x)
@@ -236,7 +236,7 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 // other such run is dropped, so that its probe counts as not run.
 func (e *engine) recordLate(x *entry, r report) {
 	if r.whole() && slices.ContainsFunc(r.result.Verdict.Symptoms, verdict.Symptom.Violates) {
-		e.addRun(x, e.newRun(r.result, x.job.began))
+		e.addRun(x, e.newRun(r.result, x.job))
 	}
 }
 

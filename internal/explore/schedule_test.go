@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects/program"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -50,6 +51,20 @@ func stage(t *testing.T, e *engine, runs []staged) *Summary {
 		t.Fatalf("the probe runs more than %d times", len(runs))
 	}
 	return e.summarize()
+}
+
+// An early run and the whole one may both have had a server that an earlier probe has used.
+func TestFindingIsRepeatedOnANewServer(t *testing.T) {
+	e := testEngine()
+	x := e.add(script.Probe{Script: "A.acquire"})
+	for range 2 {
+		reused := &job{Assignment: workload.Assignment{Placement: executor.Reused}, began: e.ended}
+		e.addRun(x, e.newRun(e.resultOf(x.probe, verdict.Symptom{Kind: verdict.TwoHolders}), reused))
+	}
+	e.start()
+	if err := e.review(); err != nil || x.job == nil || x.job.Placement != executor.Fresh {
+		t.Errorf("%v; the next run is %+v", err, x.job)
+	}
 }
 
 func TestRepetition(t *testing.T) {
