@@ -28,6 +28,8 @@ type program struct {
 	// Judged says for each violation of a public program whether it is true or too harsh, and why. Its keys
 	// are the kinds of the findings, which are their IDs up to the first colon.
 	Judged map[string]string `yaml:"judged"`
+	// Shown is the beginning of the ID of the finding that has shown a program's reported bug, or "" if none has.
+	Shown string `yaml:"shown"`
 }
 
 // A bug replaces the only occurrence of a text in one file of a program.
@@ -119,7 +121,7 @@ func TestEachProgramHasATwin(t *testing.T) {
 }
 
 func TestPublicProgramsAreDescribed(t *testing.T) {
-	for _, folder := range folders(t, publicPrograms) {
+	for _, folder := range append(folders(t, publicPrograms), folders(t, reportedBugs)...) {
 		p, err := read(folder)
 		must(t, err)
 		for kind, judgment := range p.Judged {

@@ -3,9 +3,12 @@
 package programs_test
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -14,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/adapters"
 )
@@ -28,10 +32,17 @@ var (
 const (
 	ownPrograms    = "testdata"
 	publicPrograms = "testdata/public"
+	reportedBugs   = "testdata/reports"
 )
 
+// A treatment says how a program is probed.
+type treatment struct {
+	twin  bool          // plant its bug
+	limit time.Duration // if set, interrupt the run after this time
+}
+
 func TestCorrect(t *testing.T) {
-	probeEach(t, ownPrograms, false, func(t *testing.T, _ program, r result) {
+	probeEach(t, ownPrograms, treatment{}, func(t *testing.T, _ program, r result) {
 		// On a busy host a run may stay undecided, but it must not accuse.
 		if r.Verdict != "ok" && (r.Verdict == "violation" || *busy == 0) {
 			t.Errorf("a correct program got the verdict %s: %s", r.Verdict, r.Message)
@@ -40,7 +51,7 @@ func TestCorrect(t *testing.T) {
 }
 
 func TestTwin(t *testing.T) {
-	probeEach(t, ownPrograms, true, func(t *testing.T, p program, r result) {
+	probeEach(t, ownPrograms, treatment{twin: true}, func(t *testing.T, p program, r result) {
 		named := func(f finding) bool { return regexp.MustCompile(p.Bug.Title).MatchString(f.Title) }
 		if !slices.ContainsFunc(r.violations(), named) {
 			t.Errorf("no violation has a title like %q; the bug is this: %s", p.Bug.Title, p.Bug.About)
@@ -49,11 +60,23 @@ func TestTwin(t *testing.T) {
 }
 
 func TestPublic(t *testing.T) {
-	probeEach(t, publicPrograms, false, func(t *testing.T, p program, r result) {
+	probeEach(t, publicPrograms, treatment{}, func(t *testing.T, p program, r result) {
 		for _, f := range r.violations() {
 			if kind, _, _ := strings.Cut(f.ID, ":"); p.Judged[kind] == "" {
 				t.Errorf("nobody has judged %s from the program's source: %s", kind, f.Title)
 			}
+		}
+	})
+}
+
+// A reported bug that has been shown within four minutes must still be. The others only have their findings logged.
+func TestReported(t *testing.T) {
+	probeEach(t, reportedBugs, treatment{limit: 4 * time.Minute}, func(t *testing.T, p program, r result) {
+		if p.Shown == "" {
+			t.Skip("no run has shown the reported bug yet")
+		}
+		if !slices.ContainsFunc(r.Findings, func(f finding) bool { return f.Grade == "violation" && strings.HasPrefix(f.ID, p.Shown) }) {
+			t.Errorf("no violation has an ID that begins with %s", p.Shown)
 		}
 	})
 }
@@ -78,7 +101,7 @@ func (r result) violations() []finding {
 
 // probeEach makes a subtest for each program in dir, which probes the program or its twin and then calls
 // check. The subtests run one at a time, because two runs would slow each other down.
-func probeEach(t *testing.T, dir string, twin bool, check func(*testing.T, program, result)) {
+func probeEach(t *testing.T, dir string, how treatment, check func(*testing.T, program, result)) {
 	if *binaries == "" {
 		t.Skip("whole runs take hours; see README.md")
 	}
@@ -91,12 +114,12 @@ func probeEach(t *testing.T, dir string, twin bool, check func(*testing.T, progr
 			must(t, err)
 			work := filepath.Join(root, t.Name())
 			copyWithKits(t, work, folder)
-			if twin {
+			if how.twin {
 				must(t, p.plantBug(work))
 				p.Probe = "--fail-fast " + p.Probe
 			}
 			shell(t, work, p.Build)
-			check(t, p, probe(t, work, p.Probe))
+			check(t, p, probe(t, work, p.Probe, how.limit))
 		})
 	}
 }
@@ -131,15 +154,23 @@ func copyWithKits(t *testing.T, work, folder string) {
 }
 
 // probe runs locksim probe in the directory work, where it leaves output.txt, result.json and the run folder.
-func probe(t *testing.T, work, arguments string) (r result) {
+// Each line of the output begins with the seconds since the start. The limit is that of a treatment.
+func probe(t *testing.T, work, arguments string, limit time.Duration) (r result) {
 	for range *busy {
 		loop := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
 		must(t, loop.Start())
 		t.Cleanup(func() { _ = loop.Wait() }) // the end of the test has killed it
 	}
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec >output.txt 2>&1 locksim probe --out run --json result.json "+arguments)
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec 2>&1 locksim probe --out run --json result.json "+arguments)
 	cmd.Dir = work
-	if err := cmd.Run(); !errors.As(err, new(*exec.ExitError)) {
+	lines, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	if limit > 0 {
+		defer time.AfterFunc(limit, func() { _ = cmd.Process.Signal(os.Interrupt) }).Stop() // it may have just exited
+	}
+	must(t, copyWithTimes(filepath.Join(work, "output.txt"), lines))
+	if err := cmd.Wait(); !errors.As(err, new(*exec.ExitError)) {
 		must(t, err)
 	}
 	text, err := os.ReadFile(filepath.Join(work, "result.json"))
@@ -152,6 +183,20 @@ func probe(t *testing.T, work, arguments string) (r result) {
 		t.Logf("%s: %s", f.Grade, f.Title)
 	}
 	return r
+}
+
+// copyWithTimes writes the lines of r to a file as they come, each after the seconds since the call.
+func copyWithTimes(path string, r io.Reader) error {
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	lines := bufio.NewScanner(r)
+	for lines.Scan() {
+		fmt.Fprintf(file, "%6.1f  %s\n", time.Since(began).Seconds(), lines.Text())
+	}
+	return errors.Join(lines.Err(), file.Close())
 }
 
 // shell runs a command in dir, and ends the test if it fails.
