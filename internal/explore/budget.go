@@ -41,11 +41,12 @@ func (e *engine) RunInBudget(ctx context.Context) (more bool, err error) {
 	return err == nil && time.Now().Before(e.deadline), err
 }
 
-// mayBeListed reports whether the budget has ended before it was clear whether the baseline accepts g.
+// mayBeListed reports whether the budget, or anything during the measurement, has ended the run before it was
+// clear whether the baseline accepts g.
 // A likely probe often fails before the simpler probe has run whose name is in the baseline's ID.
 func (e *engine) mayBeListed(g *group) bool {
 	fails := e.grave(g.symptom) && g.confirmed && !g.accepted
-	return e.outOfBudget && fails && e.mayAccept(g.symptom) && (!e.started || !e.isSettled(g))
+	return fails && e.mayAccept(g.symptom) && (!e.started || e.outOfBudget && !e.isSettled(g))
 }
 
 // describeUntried returns the text of Summary.OutOfBudget. Of the planned probes, untried have had no run.

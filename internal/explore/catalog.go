@@ -84,7 +84,8 @@ func (c *catalog) insert(kind history.Kind, p script.Probe, l workload.Lane) *en
 	if x.planned {
 		return x
 	}
-	x.probe, x.lane, x.planned, x.optional = p, l, true, false
+	x.probe, x.calls, x.lane = p, p.Calls(), l
+	x.planned, x.optional = true, false
 	index := len(c.planned)
 	if c.entries[len(c.entries)-1] != x {
 		c.entries = append(slices.DeleteFunc(c.entries, func(o *entry) bool { return o == x }), x)

@@ -10,6 +10,7 @@ package explore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
@@ -58,6 +59,9 @@ func (e *engine) revise(x *entry, r run) run {
 	r.Result = played.Clone()
 	r.short = true
 	if !e.Measured {
+		if r.sample && played.Interrupted && len(e.guess.Extremes) == 0 {
+			return r // no guess has been used, and nothing more will be measured
+		}
 		r.guessed = filter(played.Verdict.Symptoms, func(s verdict.Symptom) bool { return !e.holdsInAnyCase(played, s) })
 		return r
 	}
@@ -65,18 +69,19 @@ func (e *engine) revise(x *entry, r run) run {
 	switch {
 	case played.Interrupted:
 		// The end of an interrupted history is misleading, so a check may excuse harm but not add any.
-		revised := r.Result
+		grave := filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Grade == verdict.GradeViolation })
 		r.Result = played.Clone()
-		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return accusesOf(revised, s) })
-	case r.sample && workload.Accuses(r.Result):
-		// A measurement waits for as long as anything may take.
-		r.short = false
+		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
+			return slices.ContainsFunc(grave, func(o verdict.Symptom) bool { return o.Kind == s.Kind })
+		})
 	case waited && x.plays(played) && r.Outcome.Status == played.Outcome.Status:
 		r.short = false
+	case r.sample:
+		// Its accusations stand; see keepAccusations.
 	case !workload.Accuses(r.Result):
 		// What was overdue by the guess is not refuted by a longer limit, but only by a longer wait.
 		r.Result = played.Clone()
-		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return !r.sample && r.hasWaitedLong(s) })
+		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, r.hasWaitedLong)
 	default:
 		// A script keeps its events far enough apart for the limits of its own profile, but not for longer ones.
 		r.guessed = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return !accusesOf(played, s) })
@@ -89,27 +94,29 @@ func (e *engine) holdsInAnyCase(r *executor.Result, s verdict.Symptom) bool {
 	excuses := func(m history.Profile) bool {
 		revised := r.Clone()
 		e.workload.Revise(revised, m)
-		return !slices.ContainsFunc(revised.Verdict.Symptoms, func(o verdict.Symptom) bool { return o.Kind == s.Kind && o.Violates() })
+		return !accusesOf(revised, s)
 	}
 	return s.Violates() && len(e.guess.Extremes) > 0 && !slices.ContainsFunc(e.guess.Extremes, excuses)
 }
 
-// accusesOf reports whether r has a symptom like s that is a violation, or would be one if it were decided.
+// accusesOf reports whether r accuses the same client of the same violation as s does, and is no less sure of it.
 func accusesOf(r *executor.Result, s verdict.Symptom) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(o verdict.Symptom) bool {
-		return o.Kind == s.Kind && o.Grade == verdict.GradeViolation
+		return o.Kind == s.Kind && o.Client == s.Client && o.Grade == verdict.GradeViolation && (s.Undecided || !o.Undecided)
 	})
 }
 
 // keepAccusations leaves the short run r only the symptoms that are worth reporting, and marks those as
 // guessed that depend on its waits. If settled is true, it keeps none that rests on a guess.
 func (e *engine) keepAccusations(r *run, settled bool) {
-	r.guessed = append(r.guessed, filter(r.Verdict.Symptoms, r.dependsOnWaits)...)
+	// A sample has waited for as long as anything may take, although only the profile can say how long that is.
+	impatient := func(s verdict.Symptom) bool { return r.dependsOnWaits(s) && !(r.sample && e.Measured) }
+	r.guessed = append(r.guessed, filter(r.Verdict.Symptoms, impatient)...)
 	r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
 		switch {
 		case settled && r.isGuessed(s):
 			return false
-		case r.dependsOnWaits(s):
+		case impatient(s):
 			return s.Violates() && (e.Measured || r.hasWaitedLong(s))
 		case s.Undecided:
 			// If the fault has not fired, it may be aimed at no real request. No run could then clear the doubt.
@@ -152,6 +159,11 @@ func (r run) hasWaitedLong(s verdict.Symptom) bool {
 // recordEarly adds the results of an early run to x. An error in such a run ends nothing, because the
 // whole run of the probe will meet it too, or else the workload that awaits the run.
 func (e *engine) recordEarly(x *entry, j *job, played report) {
+	if errors.Is(played.err, workload.ErrWrongKind) {
+		e.guess.Extremes = nil // the measurement may find that nothing counts
+		e.replanned = true
+		e.weighAll()
+	}
 	if played.whole() {
 		x.early = append(x.early, e.newRun(played.result, j))
 		e.weigh(x)

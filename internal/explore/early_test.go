@@ -24,6 +24,8 @@ type earlyQueue struct {
 	fakeQueue
 	// early is the plan during the measurement.
 	early []script.Probe
+	// lasts is how long the very first run of any probe takes.
+	lasts time.Duration
 	// waited is the result of Revise, and err that of the measurement.
 	waited bool
 	err    error
@@ -36,13 +38,18 @@ func (q earlyQueue) Revise(*executor.Result, history.Profile) bool { return q.wa
 func (q earlyQueue) NewPlayer(setting workload.Setting) workload.Player {
 	probes := q.fakeQueue.NewPlayer(setting)
 	return workload.NewPlayer(setting, func(ctx context.Context, _ subjects.Subject, s scenario.Scenario, _ []backend.Kind) (*executor.Result, error) {
-		if s.Probe.HasFault() {
-			q.played.Add(1)
-			return probes.Play(ctx, s, workload.Assignment{})
+		lasts := time.Hour
+		if s.Probe.HasFault() && q.played.Add(1) == 1 {
+			lasts = q.lasts
+		} else if s.Probe.HasFault() {
+			lasts = 0
 		}
 		select {
-		case <-time.After(time.Hour):
+		case <-time.After(lasts):
 		case <-ctx.Done():
+		}
+		if s.Probe.HasFault() {
+			return probes.Play(ctx, s, workload.Assignment{})
 		}
 		return queueResult(s, runsOnce), errors.Join(q.err, ctx.Err())
 	})
@@ -117,6 +124,14 @@ func TestProbeRunsAgainOnlyIfItHasWaitedTooLittle(t *testing.T) {
 			t.Fatalf("%+v: %d runs and %v, want %d runs", c.q, played, err, c.want)
 		}
 		wantVerdict(t, s, verdict.OK)
+	}
+}
+
+func TestWholeRunDoesNotWaitForTheEarlyOne(t *testing.T) {
+	q := firstIsEarly(runsOnce)
+	q.lasts = 2 * time.Hour
+	if s, _, err := q.run(t, "nats", explore.Config{}); err != nil || s.Wall >= q.lasts {
+		t.Errorf("%v, summary %+v", err, s)
 	}
 }
 

@@ -284,7 +284,7 @@ func (e *engine) progress() {
 // countProbes updates the numbers of probes in the progress.
 func (e *engine) countProbes() {
 	if !e.started {
-		e.state.Early = len(filter(e.entries, func(x *entry) bool { return x.tries > 0 }))
+		e.state.Early = len(filter(e.entries, func(x *entry) bool { return x.tries > 0 && len(x.early) > 0 }))
 		return
 	}
 	selected := e.selected()

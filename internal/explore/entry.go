@@ -52,7 +52,7 @@ type entry struct {
 	runs []run
 	// early has the early runs as they were played, unless they are known to be whole; see engine.weigh.
 	early []run
-	// tries counts the early runs that were not samples.
+	// tries counts the early runs that have started, other than samples.
 	tries int
 	// failures has one element for each distinct symptom of the runs.
 	failures []*failure

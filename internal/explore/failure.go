@@ -120,7 +120,7 @@ const probesPerSighting = 20
 // The probes that have yet to run count too, so that a finding is not announced early in the run, and
 // doubted later.
 func (e *engine) addUp(failures []*failure, among func(*entry) bool) bool {
-	shown := filter(failures, func(f *failure) bool { return among(f.entry) })
+	shown := filter(failures, func(f *failure) bool { return among(f.entry) && !f.guessed() })
 	var all []sighting
 	for _, f := range shown {
 		all = append(all, f.sightings...)
@@ -134,12 +134,16 @@ func (e *engine) addUp(failures []*failure, among func(*entry) bool) bool {
 
 // recurs reports whether one of the sightings began after another had ended. Runs that were in
 // progress at the same time count as one, because a single stall of the host hits them all. The
-// later sighting does not count if it depends on timing and the host was overloaded, or if it
-// rests on a guess.
+// later sighting does not count if it depends on timing and the host was overloaded. No sighting
+// counts that rests on a guess.
 func recurs(all []sighting) bool {
+	all = filter(all, func(s sighting) bool { return !s.guessed })
+	if len(all) == 0 {
+		return false
+	}
 	first := slices.MinFunc(all, func(a, b sighting) int { return a.ended - b.ended })
 	return slices.ContainsFunc(all, func(s sighting) bool {
-		return s.began >= first.ended && !(s.timing && s.overloaded) && !s.guessed
+		return s.began >= first.ended && !(s.timing && s.overloaded)
 	})
 }
 

@@ -293,7 +293,10 @@ func (e *engine) summarize() *Summary {
 		f := e.describeGroup(g)
 		if e.mayBeListed(g) {
 			f.Unconfirmed = true
-			e.Note(f.ID + " may be a bug that the baseline lists: the budget ended before the probes that decide its ID")
+			e.Note(f.ID + " may be a bug that the baseline lists: the run ended before the probes that decide its ID")
+		}
+		if !e.hasID(g) {
+			e.Note("the run ended during the measurement, so a whole run may give its findings other IDs")
 		}
 		s.Findings = append(s.Findings, f)
 		s.Probes = append(s.Probes, f.Run)
@@ -307,7 +310,7 @@ func (e *engine) summarize() *Summary {
 
 	// Complete the facts, and copy them.
 	e.noteSeen()
-	if short := filter(e.selected(), func(x *entry) bool { return x.tries > 0 && x.Result() == nil }); len(short) > 0 {
+	if short := filter(e.selected(), func(x *entry) bool { return x.tries > 0 && len(x.early) > 0 && x.Result() == nil }); len(short) > 0 {
 		e.Note(humanize.Counted(len(short), "further probe") + " ran only with guessed waits, and showed nothing certain")
 	}
 	if e.interrupted || e.outOfBudget || len(e.Only) > 0 || e.Incomplete != "" {

@@ -39,8 +39,9 @@ func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor
 	return r
 }
 
-// addResult plans the probe of r, and gives it r as a whole run.
+// addResult completes the plan with the probe of r, and gives it r as a whole run.
 func (e *engine) addResult(r *executor.Result) {
+	e.start()
 	e.addRun(e.add(*r.Scenario.Probe), e.newRun(r, &job{began: e.ended}))
 }
 
@@ -87,7 +88,6 @@ func TestFindingThatShrinksAfterItWasShownSaysSo(t *testing.T) {
 	short, long := e.add(script.Probe{Script: "A.acquire+pass"}), e.add(script.Probe{Script: "A.acquire+B.wait"})
 	e.addFailure(long.probe, stuck)
 	e.addFailure(long.probe, stuck)
-	e.start()
 	err := e.review()
 	e.addFailure(short.probe, stuck)
 	s := e.summarize()
@@ -137,7 +137,6 @@ func TestViolationUnderAServerFaultIsConfirmed(t *testing.T) {
 	e := testEngine()
 	p := script.Probe{Script: script.Hold, Point: script.Point{Step: script.StepHold}, Fault: fault.Fault{Effect: fault.StoreClock, Target: fault.Store}}
 	x := e.addFailure(p, verdict.Symptom{Kind: verdict.NeverTold, Timing: true}, verdict.Symptom{Kind: verdict.TwoHolders, Grade: verdict.GradeLimitation})
-	e.start()
 	if err := e.review(); err != nil || x.job == nil {
 		t.Errorf("the probe is not repeated: %v", err)
 	}

@@ -97,6 +97,9 @@ func (e *engine) newJobFor(x *entry, a workload.Assignment) *job {
 	j := e.newJob(a)
 	j.wanted = func() bool {
 		e.begin(j)
+		if !e.started {
+			x.tries++
+		}
 		return e.stillWanted(x)
 	}
 	if e.started {
@@ -106,9 +109,10 @@ func (e *engine) newJobFor(x *entry, a workload.Assignment) *job {
 	}
 	j.doneLate = func(r report) { e.recordEarly(x, j, r) }
 	j.done = func(r report) error {
-		x.job = nil
-		x.tries++
 		e.recordEarly(x, j, r)
+		if x.job == j || x.Ran() && e.queue.remove(x.job) {
+			x.job = nil
+		}
 		e.enqueueIfDue(x)
 		return nil
 	}
@@ -379,6 +383,10 @@ func (e *engine) start() {
 		e.started = true
 		e.Measured = true
 		e.dropWaiting()
+		// The early runs in progress may prove short, so the whole runs must not wait for them on an idle host.
+		for _, x := range e.entries {
+			x.job = nil
+		}
 		e.weighAll()
 	}
 }

@@ -209,6 +209,18 @@ func TestViolationCountsAtOnceOnlyIfNoMeasurementCanExcuseIt(t *testing.T) {
 	}
 }
 
+// The script of a sample may have had the wrong waits, and so have missed a second bug.
+func TestSampleThatAccusesCountsButItsProbeStillRuns(t *testing.T) {
+	e := testEngine()
+	e.Profile.Takeover = history.Duration(time.Second)
+	x := e.add(script.Probe{Script: "A.acquire"})
+	e.recordEarly(x, &job{Assignment: workload.Assignment{Sample: true}}, report{result: e.libraryRun(t, "A.acquire", atOnce)})
+	e.start()
+	if s := e.summarize(); x.Ran() || len(s.Findings) != 1 || !s.Findings[0].Fails() {
+		t.Errorf("has run: %t; findings %+v", x.Ran(), s.Findings)
+	}
+}
+
 // A script keeps two units of work apart by its own lease. With a longer lease they may seem to overlap.
 func TestViolationThatOnlyTheSecondCheckSeesIsAGuess(t *testing.T) {
 	e := testEngine()

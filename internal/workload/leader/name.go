@@ -46,7 +46,7 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	// The measurement includes a run in which the leader simply crashes. alwaysStuck is true if nobody
 	// works in this probe, and no standby took over in that run either (Permanent). If Takeover is 0,
 	// no takeover has been measured yet, as in that run itself.
-	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
+	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0 && p.HasFault())
 	// Many different faults lead to each of these failures, and all of them show the same problem of
 	// the lock. So blame the lock as a whole, and not the fault of this probe.
 	ofLock := []verdict.SymptomKind{verdict.StaleHolder, verdict.Overwrite, verdict.EarlyTakeover, verdict.ShortLease}

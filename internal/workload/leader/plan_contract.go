@@ -14,10 +14,11 @@ import (
 
 // checkDeclaration marks the exploration as incomplete if the measurement contradicts --lease.
 func (e *planner) checkDeclaration() {
-	if len(e.Crashes) == 0 {
-		return
+	var crash *executor.Result
+	if len(e.Crashes) > 0 {
+		crash = e.Crashes[len(e.Crashes)-1]
 	}
-	if how := contradiction(e.Subject.Application.Lease, e.Profile, e.Crashes[len(e.Crashes)-1]); how != "" {
+	if how := contradiction(e.Subject.Application.Lease, e.Profile, crash); how != "" {
 		e.Incomplete = how
 		// The summary shows e.Incomplete only if there is no violation.
 		e.Notify(strings.ToUpper(how[:1]) + how[1:] + ".")
@@ -25,24 +26,28 @@ func (e *planner) checkDeclaration() {
 }
 
 // contradiction says how the profile m, or the run in which the leader crashed, contradicts the declared kind
-// of lease. It returns "" if neither does.
+// of lease. It returns "" if neither does. The run is nil if no crash was measured.
 func contradiction(declared history.LeaseKind, m history.Profile, crash *executor.Result) string {
 	const declareExpiry = "if it expires, use --lease renewed or fixed, with --ttl"
-	var crashed time.Duration
-	for _, e := range crash.History {
-		if e.Op == history.OpExit && e.Client == script.Victim && e.Phase == history.Info {
-			// The server may learn late of the crash if the host stalls.
-			crashed = e.Time() + crash.Params.Stalled(e.Time(), crash.Params.End)
-			break
-		}
-	}
 	switch {
 	case declared == history.Fixed && m.Renewed:
 		return "the lease is declared fixed, but it was extended while it was held; use --lease renewed or connection"
-	case declared == history.Connection && (m.Permanent || keptOut(m.Work, crash, crashed)):
+	case crash == nil:
+	case declared == history.Connection && (m.Permanent || keptOut(m.Work, crash, crashedBy(crash))):
 		return "the lease is declared to end with its connection, but it outlasted a crash; " + declareExpiry
 	case declared == history.Permanent && !m.Permanent:
 		return "the lease is declared permanent, but a standby took over after a crash; " + declareExpiry
 	}
 	return ""
+}
+
+// crashedBy returns the time by which the server has learned of the victim's crash in r, or 0 if there is none.
+func crashedBy(r *executor.Result) time.Duration {
+	for _, e := range r.History {
+		if e.Op == history.OpExit && e.Client == script.Victim && e.Phase == history.Info {
+			// The server may learn late of the crash if the host stalls.
+			return e.Time() + r.Params.Stalled(e.Time(), r.Params.End)
+		}
+	}
+	return 0
 }

@@ -61,3 +61,10 @@ func TestExtendsLease(t *testing.T) {
 		}
 	}
 }
+
+// With --only, no crash may have been measured. The first run is enough to see the renewals.
+func TestFixedLeaseIsContradictedWithoutACrash(t *testing.T) {
+	if contradiction(history.Fixed, history.Profile{Renewed: true}, nil) == "" || contradiction(history.Permanent, history.Profile{}, nil) != "" {
+		t.Error("only the fixed lease should be contradicted")
+	}
+}

@@ -5,7 +5,6 @@ package leader
 // there is a leader at all.
 
 import (
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
@@ -37,15 +36,11 @@ func guess(p history.Params) workload.Guess {
 	return g
 }
 
-// needsTakeover reports whether the waits of p depend on the time of a takeover. They do not if replicas of a
-// job only race for a free lock, or if there is no fault and the lease is known.
+// needsTakeover reports whether the waits of p or its verdict depend on the time of a takeover. Without a
+// fault, they do only for a service whose lease is unknown, which must be watched for longer than that.
 func (e *planner) needsTakeover(p script.Probe) bool {
 	params := Params(e.Calm.Scenario)
-	job := params.Profile.Work.Job
-	if p.HasFault() {
-		return !job || p.Point.Step != Starting || p.Fault.Effect != fault.DelayRequest
-	}
-	return !job && !params.Contract.Lease.Expires()
+	return p.HasFault() || !params.Profile.Work.Job && !params.Contract.Lease.Expires()
 }
 
 // Revise gives r what the crash has shown of the profile m. The rest of r's profile stays, because it comes

@@ -52,7 +52,7 @@ func TestWhichProbesNeedTheTakeover(t *testing.T) {
 		want     bool
 	}{
 		"job without a fault":        {together, true, 0, false},
-		"race of a job":              {race, true, 0, false},
+		"race of a job":              {race, true, 0, true},
 		"crash of a job":             {crashProbe(history.Profile{}), true, second, true},
 		"service with a known lease": {together, false, second, false},
 		"service without one":        {together, false, 0, true},

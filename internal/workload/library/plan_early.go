@@ -16,41 +16,48 @@ import (
 )
 
 // planEarly replaces the plan by the probes that a guess at the profile and a sample of script.Once are
-// enough for. It leaves out the scripts that the measurement plays itself.
+// enough for.
 func (e *planner) planEarly(guess workload.Guess, once *executor.Result) {
 	e.Replan(guess)
 	if e.Simulated() {
 		return // no early probe would run
 	}
-	a := e.abilitiesWith(guess.Profile)
-	sites := script.Sites(a)
-	for _, s := range script.Generate(a) {
-		sampled := e.Measured && slices.ContainsFunc(sites, func(site script.Sequence) bool { return slices.Equal(site, s) })
-		if !sampled {
-			e.Add(script.Probe{Script: s.String()})
+	for _, p := range e.earlyProbes(guess.Profile, once) {
+		// Once the profile is measured, only the samples of the sites remain. They are many and brief, and must
+		// be repeated if the host stalls, so a full load beside them would cost more time than it saves.
+		_, likely := workload.Yield(history.KindLibrary, p)
+		if likely || !e.Measured || len(e.Only) > 0 {
+			e.Add(p)
 		}
-	}
-	// The hand-written scripts need the measured times, unless the user is waiting for just these.
-	for _, s := range script.Scripts() {
-		if slices.Contains(e.Only, s.Name) {
-			e.Add(script.Probe{Script: s.Name})
-		}
-	}
-	for _, p := range e.earlyFaults(guess.Profile, once) {
-		e.Add(p)
 	}
 	e.SelectEarly()
 	e.early = true
 }
 
+// earlyProbes returns the probes for planEarly, the simplest first.
+func (e *planner) earlyProbes(m history.Profile, once *executor.Result) (probes []script.Probe) {
+	for _, s := range script.Generate(e.abilitiesWith(m)) {
+		probes = append(probes, script.Probe{Script: s.String()})
+	}
+	// The hand-written scripts are samples or need the measured times, so they run early only on request.
+	for _, s := range script.Scripts() {
+		if slices.Contains(e.Only, s.Name) {
+			probes = append(probes, script.Probe{Script: s.Name})
+		}
+	}
+	return append(probes, e.earlyFaults(m, once)...)
+}
+
 // guess returns the guess at the profile, given a sample of script.Once.
 func (e *planner) guess(once *executor.Result) workload.Guess {
 	g := workload.GuessTakeover(e.assumedProfile(once))
-	// The measurement may also find that the lease is not renewed, or that threads share it.
+	// The measurement may also find that the lease is renewed late or not at all, or that threads share it.
 	for _, m := range g.Extremes {
-		m.Renewed = e.contract().Lease == history.Renewed
 		m.SharedByThreads = true
-		g.Extremes = append(g.Extremes, m)
+		late, never := m, m
+		late.RenewEvery, late.RenewalPause, late.Session = m.Takeover, m.Takeover, true
+		never.Renewed = e.contract().Lease == history.Renewed
+		g.Extremes = append(g.Extremes, late, never)
 	}
 	return g
 }
