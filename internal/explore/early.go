@@ -164,7 +164,7 @@ func (e *engine) recordEarly(x *entry, j *job, played report) {
 		e.replanned = true
 		e.weighAll()
 	}
-	if played.whole() {
+	if played.hasVerdict() {
 		x.early = append(x.early, e.newRun(played.result, j))
 		e.weigh(x)
 	} else if played.err != nil {

@@ -51,9 +51,9 @@ type report struct {
 	played string
 }
 
-// whole reports whether the verdict of r counts: the run has ended without an error, or was cut
+// hasVerdict reports whether the verdict of r counts: the run has ended without an error, or was cut
 // short by an interrupt.
-func (r report) whole() bool { return r.result != nil && (r.err == nil || r.result.Interrupted) }
+func (r report) hasVerdict() bool { return r.result != nil && (r.err == nil || r.result.Interrupted) }
 
 // A checkingPlayer plays the probes of one subject on this host, and checks them.
 type checkingPlayer struct{ workload.Player }

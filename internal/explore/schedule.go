@@ -239,7 +239,7 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 // recordLate adds a run of x that has ended after the exploration did, if that run has a violation. Any
 // other such run is dropped, so that its probe counts as not run.
 func (e *engine) recordLate(x *entry, r report) {
-	if r.whole() && slices.ContainsFunc(r.result.Verdict.Symptoms, verdict.Symptom.Violates) {
+	if r.hasVerdict() && slices.ContainsFunc(r.result.Verdict.Symptoms, verdict.Symptom.Violates) {
 		e.addRun(x, e.newRun(r.result, x.job))
 	}
 }

@@ -49,7 +49,8 @@ func (Workload) Revise(r *executor.Result, m history.Profile) (waited bool) {
 	played := r.Params
 	revised := *played.Profile
 	if revised.Takeover == 0 {
-		// The measurement has its own limits. A missing takeover that it has left as a warning is to be reported.
+		// A run of the measurement has the most generous limits, and keeps its verdict. It stands for its probe
+		// if nobody took over, so that --strict reports the warning that the planner may have made of that.
 		return workload.Shows(r, verdict.Stuck)
 	}
 	revised.Takeover, revised.Permanent, revised.Work.Ready = m.Takeover, m.Permanent, m.Work.Ready

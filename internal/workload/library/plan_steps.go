@@ -87,6 +87,8 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 		return nil, err
 	}
 	e.Measured = true
+	// The scripts are planned once to see which sites the user's selection needs. An early plan then keeps the
+	// host busy while those are sampled. The whole plan must start empty, because its order decides the IDs.
 	e.Replan(workload.Guess{})
 	sites := e.neededSites(e.planScripts())
 	e.planEarly(workload.Guess{Profile: e.Profile}, ofScript(e.samples, script.Once)[0])
