@@ -77,7 +77,8 @@ func (e *engine) revise(x *entry, r run) run {
 	case waited && x.plays(played) && r.Outcome.Status == played.Outcome.Status:
 		r.short = false
 	case r.sample:
-		// Its accusations stand; see keepAccusations.
+		// Its accusations stand (see keepAccusations), so its replay must have the waits that it had.
+		r.Scenario.Probe.Profile = played.Scenario.Probe.Profile
 	case !workload.Accuses(r.Result):
 		// What was overdue by the guess is not refuted by a longer limit, but only by a longer wait.
 		r.Result = played.Clone()

@@ -342,7 +342,8 @@ func TestFindingThatNeedsEarlierProbesSaysSo(t *testing.T) {
 	if err != nil || len(s.Findings) == 0 {
 		t.Fatalf("%v, %+v", err, s)
 	}
-	if f := s.Findings[0]; f.Shown != 1 || f.Runs != 3 || len(f.Earlier) == 0 {
+	// Two repetitions follow the first sighting. A sample of the same script may also have run beside it.
+	if f := s.Findings[0]; f.Shown != 1 || f.Runs < 3 || len(f.Earlier) == 0 {
 		t.Errorf("%s was shown in %d of %d runs, after %q", f.ID, f.Shown, f.Runs, f.Earlier)
 	}
 }

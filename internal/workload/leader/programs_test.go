@@ -249,13 +249,21 @@ func TestProbeWithoutTakeoverSaysSo(t *testing.T) {
 	}
 }
 
+// runInOrder probes a on the given backend, which it passes off as the user's. The runs then take turns, and no
+// probe runs early, so a test can tell the runs apart by counting them.
+func runInOrder(t *testing.T, kind backend.Kind, a subjects.Application, only string) (*explore.Summary, error) {
+	kind.Restarts = func() bool { return false }
+	return explore.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a},
+		scenario.Scenario{Backend: kind.Name}, explore.Config{Backends: []backend.Kind{kind}, Only: []string{only}})
+}
+
 // The first run after the measurement has a leader that hangs, and the next one a set-up that is slow.
 func TestSlowStartCostsOneRun(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := subjects.Application{Command: []string{"sh", "-c", "[ -e {shared}/slow ] && sleep 600; " + flockService}, Work: "tick"}
 	a.Setup = "cd " + t.TempDir() + "; echo >>runs; case $(wc -l <runs) in 3) touch {shared}/slow;; [4-9]) sleep 25;; esac"
-	s, err := apptest.Run(t, "none", a, "leader/0/terminate")
+	s, err := runInOrder(t, backend.None(), a, "leader/0/terminate")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -274,9 +282,7 @@ func TestSlowServerCostsOneRun(t *testing.T) {
 		}
 		return backend.None().Open(ctx, o)
 	}
-	a := &subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}
-	s, err := explore.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: a},
-		scenario.Scenario{Backend: kind.Name}, explore.Config{Backends: []backend.Kind{kind}, Only: []string{"leader/0/terminate"}})
+	s, err := runInOrder(t, kind, subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}, "leader/0/terminate")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -384,7 +390,7 @@ func TestFaultAtFormerLeaderIsNotReached(t *testing.T) {
 	const resigns = "rmdir {shared}/resign 2>/dev/null && { for i in 1 2 3; do sleep 1; echo tick; done; sleep 600; }; "
 	a := subjects.Application{Command: []string{"sh", "-c", resigns + flockService}, Work: "tick"}
 	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -lt 3 ] || mkdir {shared}/resign"
-	s, err := apptest.Run(t, "none", a, "leader/0/pause")
+	s, err := runInOrder(t, backend.None(), a, "leader/0/pause")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -402,7 +408,7 @@ func TestOverlapInRepeatedMeasurementCounts(t *testing.T) {
 	t.Parallel()
 	a := subjects.Application{Command: []string{"sh", "-c", "while [ -e {shared}/open ]; do echo tick; sleep 0.1; done; " + flockService}, Work: "tick"}
 	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -ne 2 ] || touch {shared}/open"
-	s, err := apptest.Run(t, "none", a, "leader/0/crash")
+	s, err := runInOrder(t, backend.None(), a, "leader/0/crash")
 	if err != nil {
 		t.Fatal(err)
 	}
