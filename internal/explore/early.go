@@ -174,7 +174,9 @@ func (e *engine) recordEarly(x *entry, j *job, played report) {
 }
 
 func (e *engine) Replan(guess workload.Guess) {
-	e.guess = guess
+	if guess.Profile != (history.Profile{}) || guess.Extremes != nil {
+		e.guess = guess
+	}
 	e.dropWaiting()
 	e.catalog.empty()
 }

@@ -70,7 +70,7 @@ type Explorer interface {
 	Plan() []Planned
 	// Replan empties the plan, so that the workload can plan again with what it has learned. The runs so
 	// far stay with the names of their probes, and their violations are reported even if such a probe is
-	// not planned again. The guess is ignored if Facts.Measured is set.
+	// not planned again. The zero Guess keeps the last one. No guess is used once Facts.Measured is set.
 	Replan(Guess)
 
 	// Measure queues a run for each assignment, ahead of all planned probes and with the profile that its

@@ -22,30 +22,25 @@ func (e *planner) planEarly(guess workload.Guess, once *executor.Result) {
 	if e.Simulated() {
 		return // no early probe would run
 	}
-	for _, p := range e.earlyProbes(guess.Profile, once) {
-		// Once the profile is measured, only the samples of the sites remain. They are many and brief, and must
-		// be repeated if the host stalls, so a full load beside them would cost more time than it saves.
+	for _, s := range script.Generate(e.abilitiesWith(guess.Profile)) {
+		// Once the profile is measured, the plan is only seconds away. Faults show more bugs in that time.
+		p := script.Probe{Script: s.String()}
 		_, likely := workload.Yield(history.KindLibrary, p)
 		if likely || !e.Measured || len(e.Only) > 0 {
 			e.Add(p)
 		}
 	}
-	e.SelectEarly()
-	e.early = true
-}
-
-// earlyProbes returns the probes for planEarly, the simplest first.
-func (e *planner) earlyProbes(m history.Profile, once *executor.Result) (probes []script.Probe) {
-	for _, s := range script.Generate(e.abilitiesWith(m)) {
-		probes = append(probes, script.Probe{Script: s.String()})
-	}
 	// The hand-written scripts are samples or need the measured times, so they run early only on request.
 	for _, s := range script.Scripts() {
 		if slices.Contains(e.Only, s.Name) {
-			probes = append(probes, script.Probe{Script: s.Name})
+			e.Add(script.Probe{Script: s.Name})
 		}
 	}
-	return append(probes, e.earlyFaults(m, once)...)
+	for _, p := range e.earlyFaults(guess.Profile, once) {
+		e.Add(p)
+	}
+	e.SelectEarly()
+	e.early = true
 }
 
 // guess returns the guess at the profile, given a sample of script.Once.

@@ -25,6 +25,9 @@ import (
 // twice, or once in the simulator, where runs do not differ. The retry argument is the number of
 // earlier attempts at this measurement.
 func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*executor.Result, error) {
+	if retry > 0 {
+		e.Replan(workload.Guess{}) // the early probes may have caused the stalls
+	}
 	var probes []script.Probe
 	for _, name := range scripts {
 		probes = append(probes, script.Probe{Script: name})

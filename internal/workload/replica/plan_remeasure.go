@@ -94,6 +94,7 @@ func (e *Planner) untilUnspoiled(
 			e.Incomplete = stalledMeasurement
 			return r, nil
 		}
+		e.Replan(workload.Guess{}) // the early probes may have caused the stalls
 	}
 }
 

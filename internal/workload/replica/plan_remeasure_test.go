@@ -18,11 +18,14 @@ import (
 type stallingExplorer struct {
 	workload.Explorer
 	stalled int
+	replans int
 	// spoil applies the stall to the profile of a run.
 	spoil func(*history.Profile)
 }
 
 func (*stallingExplorer) Measuring(string) {}
+
+func (x *stallingExplorer) Replan(workload.Guess) { x.replans++ }
 
 func (x *stallingExplorer) Measure(all ...workload.Assignment) func(context.Context) ([]*executor.Result, error) {
 	a := all[0]
@@ -61,6 +64,9 @@ func TestStalledMeasurementCannotPass(t *testing.T) {
 			}
 			if (e.Incomplete != "") != incomplete || !incomplete && e.Profile != (history.Profile{}) {
 				t.Errorf("%s, after %d stalled runs: %q, with %+v", name, stalled, e.Incomplete, e.Profile)
+			}
+			if incomplete && x.replans == 0 {
+				t.Errorf("%s: the early probes went on beside the repeated measurement", name)
 			}
 		}
 	}
