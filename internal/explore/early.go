@@ -38,7 +38,6 @@ func (e *engine) weigh(x *entry) {
 	}
 	x.early = open
 	slices.SortFunc(runs, func(a, b run) int { return a.ended - b.ended })
-	// A symptom that a longer wait might undo is worth keeping only until a whole run has settled it.
 	settled := e.started && !x.planned || slices.ContainsFunc(runs, func(r run) bool {
 		return !r.short && r.Outcome.Status != executor.ProbeUnknown
 	})
@@ -85,6 +84,7 @@ func (e *engine) revise(x *entry, r run) run {
 		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, r.hasWaitedLong)
 	default:
 		// A script keeps its events far enough apart for the limits of its own profile, but not for longer ones.
+		// So a violation that only the new limits show needs a whole run to confirm it.
 		r.guessed = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return !accusesOf(played, s) })
 	}
 	return r
@@ -108,18 +108,16 @@ func accusesOf(r *executor.Result, s verdict.Symptom) bool {
 }
 
 // keepAccusations leaves the short run r only the symptoms that are worth reporting, and marks those as
-// guessed that depend on its waits. If settled is true, it keeps none that rests on a guess.
+// guessed that depend on its waits. settled says that a whole run has judged the probe, or that none will.
+// A whole run refutes what a longer wait undoes, but not harm, which may come from a rare race.
 func (e *engine) keepAccusations(r *run, settled bool) {
-	// A sample has waited for as long as anything may take, although only the profile can say how long that is.
-	impatient := func(s verdict.Symptom) bool { return r.dependsOnWaits(s) && !(r.sample && e.Measured) }
-	r.guessed = append(r.guessed, filter(r.Verdict.Symptoms, impatient)...)
 	r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
-		switch {
-		case settled && r.isGuessed(s):
-			return false
-		case impatient(s):
-			return s.Violates() && (e.Measured || r.hasWaitedLong(s))
-		case s.Undecided:
+		// A sample has waited for as long as anything may take, although only the profile can say how long that is.
+		if r.dependsOnWaits(s) && !(r.sample && e.Measured) {
+			r.guessed = append(r.guessed, s)
+			return !settled && s.Violates() && (e.Measured || r.hasWaitedLong(s))
+		}
+		if s.Undecided {
 			// If the fault has not fired, it may be aimed at no real request. No run could then clear the doubt.
 			return workload.Harms(s) && (len(r.Firings) > 0 || !r.Scenario.Probe.HasFault() || !settled)
 		}

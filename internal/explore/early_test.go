@@ -29,11 +29,20 @@ type earlyQueue struct {
 	// waited is the result of Revise, and err that of the measurement.
 	waited bool
 	err    error
+	// revised, if set, is the history that Revise makes of a probe's run.
+	revised string
 	// played counts the runs of the probes.
 	played *atomic.Int32
 }
 
-func (q earlyQueue) Revise(*executor.Result, history.Profile) bool { return q.waited }
+func (q earlyQueue) Revise(r *executor.Result, _ history.Profile) bool {
+	if q.revised != "" && r.Scenario.Probe.HasFault() {
+		other := queueResult(r.Scenario, q.revised)
+		r.History, r.Params = other.History, other.Params
+		workload.Judge(context.Background(), r)
+	}
+	return q.waited
+}
 
 func (q earlyQueue) NewPlayer(setting workload.Setting) workload.Player {
 	probes := q.fakeQueue.NewPlayer(setting)
@@ -106,6 +115,16 @@ func TestShortRunPassesNothingAndKeepsWhatNoWaitExplains(t *testing.T) {
 			t.Errorf("%q: got %s (%s), want %s", c.runs, got, why, c.want)
 		}
 	}
+}
+
+func TestCleanRunDoesNotRefuteHarmThatOnlyTheProfileShows(t *testing.T) {
+	q := firstIsEarly(runsOnce)
+	q.revised = runsTwice
+	s, _, err := q.run(t, "nats", explore.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantVerdict(t, s, verdict.Unknown)
 }
 
 func TestProbeRunsAgainOnlyIfItHasWaitedTooLittle(t *testing.T) {

@@ -95,7 +95,7 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	case s.OutOfBudget != "":
 		return verdict.Unknown, s.OutOfBudget
 	case slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Unconfirmed }):
-		return verdict.Unknown, "a finding is unconfirmed: it has not recurred, and a stall may have gone unrecorded"
+		return verdict.Unknown, "a finding is unconfirmed: it has not recurred, and may be due to an unrecorded stall or a guessed wait"
 	case s.Doubt != "":
 		return verdict.Unknown, s.Doubt
 	}
