@@ -24,6 +24,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -338,12 +339,12 @@ func TestProcessThatDiesFailsOnlyItsOwnProbes(t *testing.T) {
 }
 
 func TestFindingThatNeedsEarlierProbesSaysSo(t *testing.T) {
-	s, _, err := probeProgram(t.Context(), t, "breaker", explore.Config{Only: firstRequests})
+	s, _, err := probeProgram(t.Context(), t, "breaker", explore.Config{Only: firstRequests, Limiter: limiter.NewAtMost(1)})
 	if err != nil || len(s.Findings) == 0 {
 		t.Fatalf("%v, %+v", err, s)
 	}
-	// Two repetitions follow the first sighting. A sample of the same script may also have run beside it.
-	if f := s.Findings[0]; f.Shown != 1 || f.Runs < 3 || len(f.Earlier) == 0 {
+	// The runs take turns, so that exactly the two repetitions follow the first sighting.
+	if f := s.Findings[0]; f.Shown != 1 || f.Runs != 3 || len(f.Earlier) == 0 {
 		t.Errorf("%s was shown in %d of %d runs, after %q", f.ID, f.Shown, f.Runs, f.Earlier)
 	}
 }
