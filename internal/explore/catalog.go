@@ -43,7 +43,9 @@ func (c *catalog) empty() {
 // keep lists x outside the plan. It counts as less simple than any planned probe, so it never names a
 // finding that a planned probe shows too.
 func (c *catalog) keep(x *entry) {
-	x.planned, x.optional, x.skipped = false, true, false
+	x.planned = false
+	x.optional = true
+	x.skipped = false
 	x.size = []int{math.MaxInt, len(c.entries)}
 	c.entries = append(c.entries, x)
 	c.named[x.probe.Name()] = x
@@ -84,8 +86,10 @@ func (c *catalog) insert(kind history.Kind, p script.Probe, l workload.Lane) *en
 	if x.planned {
 		return x
 	}
-	x.probe, x.calls, x.lane = p, p.Calls(), l
-	x.planned, x.optional = true, false
+	x.probe, x.calls = p, p.Calls()
+	x.lane = l
+	x.planned = true
+	x.optional = false
 	index := len(c.planned)
 	if c.entries[len(c.entries)-1] != x {
 		c.entries = append(slices.DeleteFunc(c.entries, func(o *entry) bool { return o == x }), x)

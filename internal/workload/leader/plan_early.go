@@ -53,7 +53,8 @@ func (Workload) Revise(r *executor.Result, m history.Profile) (waited bool) {
 		// if nobody took over, so that --strict reports the warning that the planner may have made of that.
 		return workload.Shows(r, verdict.Stuck)
 	}
-	revised.Takeover, revised.Permanent, revised.Work.Ready = m.Takeover, m.Permanent, m.Work.Ready
+	revised.Takeover, revised.Permanent = m.Takeover, m.Permanent
+	revised.Work.Ready = m.Work.Ready
 	revised.Lease, revised.Deadline = m.Lease, m.Deadline
 	replica.Recheck(r, revised, Params)
 

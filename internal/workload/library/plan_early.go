@@ -50,7 +50,8 @@ func (e *planner) guess(once *executor.Result) workload.Guess {
 	for _, m := range g.Extremes {
 		m.SharedByThreads = true
 		late, never := m, m
-		late.RenewEvery, late.RenewalPause, late.Session = m.Takeover, m.Takeover, true
+		late.RenewEvery, late.RenewalPause = m.Takeover, m.Takeover
+		late.Session = true
 		never.Renewed = e.contract().Lease == history.Renewed
 		g.Extremes = append(g.Extremes, late, never)
 	}

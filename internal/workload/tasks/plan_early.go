@@ -97,7 +97,8 @@ func (e *planner) measureCrash(
 func (Workload) Revise(r *executor.Result, m history.Profile) (waited bool) {
 	played := *r.Params.Profile
 	if played.Takeover == 0 { // a run of the measurement keeps its generous limits
-		m.Takeover, m.Lease, m.Permanent = 0, played.Lease, false
+		m.Takeover, m.Permanent = 0, false
+		m.Lease = played.Lease
 		m.Work.Tasks.Failover, m.Work.Tasks.Requeue = 0, ""
 	}
 	switch {
