@@ -151,6 +151,8 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 		// operation does not.
 		isSQL := code != nil && !strings.Contains(q.Op, ".")
 		switch {
+		case !isSQL && q.Op == "COMMIT":
+			// If the commit was rolled back, an earlier error has the cause.
 		case !isSQL && q.Outcome() == wire.Refused:
 			// c.Attempts reports whether q was meant as work. If it was, the process failed in its
 			// work, which is another cause. If not, assume that q asked for the lock. The SQL cases

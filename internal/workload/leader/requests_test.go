@@ -194,6 +194,12 @@ func TestFailsIfHeld(t *testing.T) {
 			t.Errorf("%s: got %t", line, got)
 		}
 	}
+	// A commit after an error is rolled back. That says nothing about the error.
+	for line, want := range map[string]bool{"1 SELECT pg_advisory_lock(1) -> error 55P03": true, "1 CREATE TABLE t (id int) -> error 23505": false} {
+		if got := converse("orders", line, "1 COMMIT -> ROLLBACK").failsIfHeld(workingUntil(6, h), true); got != want {
+			t.Errorf("%s, then a commit: got %t", line, got)
+		}
+	}
 	late := slices.Clone(h)
 	late[3], late[4] = history.Event{At: 5, Op: history.OpExit, Phase: history.OK}, history.Event{At: 6, Client: 1, Op: history.OpExit, Phase: history.Fail}
 	if converse("orders").failsIfHeld(late, true) {
