@@ -68,6 +68,10 @@ const (
 	Terminate Effect = "terminate"
 	// KillMain: an application is killed, but its children are not.
 	KillMain Effect = "kill-main"
+	// SlowTask: one task of an application goes on for as long as the fault lasts.
+	SlowTask Effect = "slow-task"
+	// TaskError: one task of an application fails.
+	TaskError Effect = "task-error"
 
 	// StoreDown: the store does not respond.
 	StoreDown Effect = "store-down"

@@ -72,6 +72,7 @@ const (
 	Kills                            // its process ends
 	Outage                           // the store may serve nobody, but keeps its guarantees
 	BreaksContract                   // the store breaks its guarantees
+	HitsTask                         // a task of the client is slow or fails, but the client is not disturbed
 )
 
 // Span says which Durations an effect has in a plan.

@@ -95,6 +95,12 @@ var table = [...]Info{
 	{Effect: KillMain, Group: ProcessGroup, Impact: Kills, Span: Recovering, byName: true,
 		Summary: "an application is killed, but its children are not",
 		words:   words{"a crash of the main process", "is killed, but its children are not", ""}},
+	{Effect: SlowTask, Group: ProcessGroup, Impact: HitsTask, byName: true,
+		Summary: "a task of an application takes long",
+		words:   words{"a slow task", "is held up in its task", "is no longer held up"}},
+	{Effect: TaskError, Group: ProcessGroup, Impact: HitsTask, Span: Instant, byName: true,
+		Summary: "a task of an application fails",
+		words:   words{"a failed task", "gets an error in its task", ""}},
 
 	{Effect: StoreDown, Group: StoreGroup, Impact: Outage, Blocks: true,
 		Summary: "the store does not respond",

@@ -70,6 +70,9 @@ var effects = map[fault.Effect]effect{
 	fault.Crash:     {needs: Restarts, fate: muted, apply: onProcess(func(c Client) (_, _ func()) { return c.Crash, c.Restart })},
 	fault.Terminate: {needs: Signals, apply: onProcess(func(c Client) (_, _ func()) { return c.Terminate, c.Restart })},
 	fault.KillMain:  {needs: Signals, apply: onProcess(func(c Client) (_, _ func()) { return c.KillMain, c.Restart })},
+	// The script that injects these also answers the task's call, so there is nothing to apply.
+	fault.SlowTask:  {needs: Tasks},
+	fault.TaskError: {needs: Tasks},
 
 	fault.StoreDown:    {needs: Outages, apply: storeDown},
 	fault.StoreRestart: {needs: ServerRestarts, apply: restartServer},

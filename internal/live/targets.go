@@ -108,6 +108,7 @@ const (
 	OwnProcess      Part = "a client with a process of its own that can be stopped"
 	Restarts        Part = "a client that can be killed and restarted"
 	Signals         Part = "an application to send signals to"
+	Tasks           Part = "an application with tasks"
 	Proxies         Part = "a proxy between the client and the store"
 	Link            Part = "a proxy, or a store that logs its calls"
 	Gate            Part = "a proxy, or a program whose file calls are traced"
@@ -139,6 +140,7 @@ func (t Targets) lacks(c Client) Lacks {
 		OwnProcess:      c.Stop == nil || c.Continue == nil,
 		Restarts:        c.Crash == nil || c.Restart == nil,
 		Signals:         c.Terminate == nil || c.KillMain == nil || c.Restart == nil,
+		Tasks:           c.Terminate == nil, // only an application has that
 		Proxies:         direct,
 		Link:            direct && !c.storeLogs(),
 		Gate:            direct && c.Files == nil,

@@ -26,9 +26,9 @@ const (
 	variant
 )
 
-// commonEffects are those of a crash, a deploy, a pause and an outage.
+// commonEffects are those of a crash, a deploy, a pause, an outage, and a task that is slow or fails.
 var commonEffects = []fault.Effect{
-	fault.Crash, fault.KillMain, fault.Terminate, fault.Pause,
+	fault.Crash, fault.KillMain, fault.Terminate, fault.Pause, fault.SlowTask, fault.TaskError,
 	fault.Partition, fault.Disconnect, fault.StoreDown, fault.StoreRestart,
 }
 

@@ -121,7 +121,7 @@ func listBackends() string {
 
 func listFaults() string {
 	t := table{{"kind", "description", "in all", "sim", "live", "processes"}}
-	inProcess := live.Lacks{live.OwnProcess: true, live.Signals: true}
+	inProcess := live.Lacks{live.OwnProcess: true, live.Signals: true, live.Tasks: true}
 	for _, k := range fault.Effects() {
 		d, f := k.Info(), k.Forms()[0]
 		t.add(string(k), d.Summary, yesOrDash(d.InAll()),

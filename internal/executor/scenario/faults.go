@@ -57,9 +57,10 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		// A pause stops a whole process. So the client must have a process of its own, and the
 		// operating system must be able to stop that process (live.CanStop).
 		live.OwnProcess: inProcess || !live.CanStop,
-		// The faults that send a signal apply only to applications, and an application never has a
-		// random run.
+		// The faults that send a signal or hit a task apply only to applications, and an application
+		// never has a random run.
 		live.Signals: true,
+		live.Tasks:   true,
 	}.Check(e.Forms()[0])
 	if err != nil || inProcess {
 		return err

@@ -87,7 +87,7 @@ var (
 		fault.ClockStop, fault.ClockBack, fault.Suspend, fault.DuplicateRequest, fault.Refuse,
 		fault.StaleRead, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord,
 		// These apply only to an application.
-		fault.Terminate, fault.KillMain, fault.HalfOpen,
+		fault.Terminate, fault.KillMain, fault.HalfOpen, fault.SlowTask, fault.TaskError,
 	}
 
 	// inRenewals has the reactions with which an effect is probed at the requests of a renewal. An

@@ -56,9 +56,8 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 			if !work.Job {
 				probes = append(probes, probesOf(f, Standby, work.Standby)...)
 			}
-		case live.Lacks(nil).Check(f) != nil:
-			// Only the simulator can inject this fault, so it gets no probe. (Lacks(nil) stands for a
-			// live run with every facility, such as proxies and a server that can be restarted.)
+		case live.Lacks{live.Tasks: true}.Check(f) != nil:
+			// The fault needs tasks, or only the simulator can inject it, so it gets no probe.
 		case info.OnStore():
 			f.Target = fault.Store
 			probes = append(probes, probesOf(f, replica.Server, history.Traffic{})...)

@@ -23,7 +23,7 @@ func TestProbesAreWholeProduct(t *testing.T) {
 	for _, effect := range fault.Effects() {
 		points := "leader/0 standby/0"
 		switch info := effect.Info(); {
-		case live.Lacks(nil).Check(fault.Fault{Effect: effect}) != nil:
+		case live.Lacks{live.Tasks: true}.Check(fault.Fault{Effect: effect}) != nil:
 			continue
 		case effect == fault.HalfOpen:
 			points = "standby/0"
