@@ -22,6 +22,12 @@ type Contract struct {
 	// Delivery says what must happen to an interrupted task. It is set only if the clients are
 	// replicas that take turns at tasks.
 	Delivery Delivery `json:"delivery,omitempty"`
+	// Exclusive declares that all tasks are runs of one job, and that no two of them may overlap. Such
+	// a job may skip a run.
+	Exclusive bool `json:"exclusive,omitempty"`
+	// LongestTask, if positive, declares that a task may take this long. Harm that a slow task does
+	// within that time is then a violation, and not a limitation.
+	LongestTask Duration `json:"longest_task,omitzero"`
 }
 
 // LeaseKind says what ends a grant that is not released. The empty kind means that the lock does
@@ -44,13 +50,17 @@ const (
 // Expires reports whether a lease of the kind k ends a ttl after it was taken or renewed.
 func (k LeaseKind) Expires() bool { return k == Fixed || k == Renewed }
 
-// Validate returns an error if the kind of lease or of delivery is unknown, or if MaxClockSkew is
+// Validate returns an error if the kind of lease or of delivery is unknown, or if a duration is
 // negative or more than a day.
 func (c Contract) Validate() error {
 	if !slices.Contains([]LeaseKind{"", Fixed, Renewed, Connection, Permanent}, c.Lease) {
 		return fmt.Errorf("unknown kind of lease %q: must be fixed, renewed, connection or permanent", c.Lease)
 	}
-	return cmp.Or(inRange("max_clock_skew", c.MaxClockSkew.D(), 0, 24*time.Hour), c.Delivery.validate())
+	return cmp.Or(
+		inRange("max_clock_skew", c.MaxClockSkew.D(), 0, 24*time.Hour),
+		inRange("longest_task", c.LongestTask.D(), 0, 24*time.Hour),
+		c.Delivery.validate(),
+	)
 }
 
 // String describes c in English, as in "a fixed lease that the threads of a client share".

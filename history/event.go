@@ -115,6 +115,8 @@ type Options struct {
 	// Acknowledges, on an OpRequest, means that the replica has now successfully reported Task to the
 	// server as done. With NotApplied, it means that an attempt to do so has failed.
 	Acknowledges bool `json:"acknowledges,omitzero"`
+	// Slow, on the invoke of an OpTask, means that a fault makes this attempt at the task take long.
+	Slow bool `json:"slow,omitzero"`
 	// NoRenewal, on an OpRequest, means that the request is known to have neither taken nor renewed a
 	// lease, as a read of a Kubernetes Lease is. Such a request has no TTL.
 	NoRenewal bool `json:"no_renewal,omitzero"`
@@ -223,6 +225,7 @@ func (e *Event) misplacedField() string {
 	check("task", e.Task != "", e.needsTask())
 	check("claims", e.Claims, e.Op == OpRequest)
 	check("acknowledges", e.Acknowledges, e.Op == OpRequest && !e.Claims)
+	check("slow", e.Slow, e.is(invokeOnly, OpTask))
 	check("no_renewal", e.NoRenewal, e.Op == OpRequest && e.TTL == 0)
 	check("conditional", e.Conditional, e.Op == OpWork)
 	check("delay", e.Delay != 0, e.Op == OpWork)

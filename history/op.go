@@ -105,7 +105,8 @@ const (
 	// OpSubmit (info) records that the load, which is the program that submits tasks, has submitted
 	// Task. Client is 0.
 	OpSubmit
-	// OpTask records that a replica has begun Task (invoke), or is done with it (ok).
+	// OpTask records that a replica has begun Task (invoke), or is done with it (ok). If Lockproof times
+	// the task, it may also end with an error (fail), or because the replica stopped waiting for it (info).
 	OpTask
 	// OpDrain (invoke, then ok) is a time without faults in which the load is paused, so that all
 	// tasks can finish. Client is 0.
@@ -156,7 +157,7 @@ var ops = [...]struct {
 	OpClaim:     {"claim", anyResult, nothing},
 	OpExit:      {"exit", anyResult, nothing},
 	OpSubmit:    {"submit", infoOnly, nothing},
-	OpTask:      {"task", invokeOrOK, nothing},
+	OpTask:      {"task", anyPhase, nothing},
 	OpDrain:     {"drain", invokeOrOK, nothing},
 	OpSkip:      {"skip", infoOnly, nothing},
 }

@@ -27,6 +27,9 @@ func (d Delivery) validate() error {
 type TaskProfile struct {
 	// Ends reports that the history shows when a task is done.
 	Ends bool `json:"ends,omitempty"`
+	// Timed reports that each task is a call to Lockproof, which decides how and when the task ends. The
+	// history then shows every end, even that of a task which did not finish.
+	Timed bool `json:"timed,omitempty"`
 	// Length is the longest time that a task took. It is known only if Ends is set.
 	Length Duration `json:"length,omitzero"`
 	// Failover is the longest time after a crash for which no replica began a task, less the usual

@@ -38,8 +38,8 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 	case ctx.Err() != nil:
 		leaveUnknown(&v, stopped)
 	case t.Kind == history.KindTasks:
-		v.Properties = tasks.Properties()
-		conclude(context.WithoutCancel(ctx), &v, t, tasks.Rules())
+		v.Properties, rules = tasks.Rules(p.Contract)
+		conclude(context.WithoutCancel(ctx), &v, t, rules)
 	default:
 		conclude(ctx, &v, t, rules)
 	}

@@ -35,7 +35,7 @@ func TestTasks(t *testing.T) {
 		stops            = "takes-no-tasks violation"
 		stalls, suspect  = "ran-twice undecided", "ran-twice suspect"
 	)
-	for name, c := range map[string]struct{ script, want string }{
+	checkTasks(t, map[string]taskCase{
 		"turns":                     {first + "task! c1 21-24 Task=b;" + drain, ""},
 		"twice":                     {first + second, twice},
 		"twice in one replica":      {first + "task! c0 60-63 Task=a", twice},
@@ -199,7 +199,14 @@ func TestTasks(t *testing.T) {
 		"a schedule ends": {"Submits=;" + first + "skip! c0 171", stops},
 		"the load ends":   {first + "skip! c0 171", "unknown"},
 		"fails":           {first + "exit! c1 30 fail", "replica-fails violation"},
-	} {
+	})
+}
+
+// A taskCase is a script for parseTasks, and the kinds and grades of its symptoms.
+type taskCase struct{ script, want string }
+
+func checkTasks(t *testing.T, cases map[string]taskCase) {
+	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			p, h := parseTasks(c.script)
 			v := linearizability.Check(t.Context(), p, h)
@@ -328,9 +335,12 @@ func dropped(n int) (script string) {
 func parseTasks(script string) (history.Params, history.Events) {
 	const unit = 100 * time.Millisecond
 	tasks := history.TaskProfile{Ends: true, Loaded: true, Submits: "(.+)"}
-	if field, rest, _ := strings.Cut(script, ";"); field == "Ends=0" || field == "Submits=" {
+	if field, rest, _ := strings.Cut(script, ";"); field == "Ends=0" || field == "Submits=" || field == "Timed" {
 		historytest.SetField(field, &tasks)
 		script = rest
+	}
+	if tasks.Timed {
+		tasks.Length = history.Duration(3 * unit)
 	}
 	p, h := historytest.Parse("Clients=3 Lease=renewed Delivery=at-least-once; start! c0 1; start! c1 1; start! c2 1;" + script)
 	p.TTL = cmp.Or(p.TTL, 10) * unit

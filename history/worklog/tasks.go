@@ -7,9 +7,11 @@
 package worklog
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 )
 
@@ -37,6 +39,9 @@ func (t *Task) Abandoned() bool {
 	return !t.Done && len(t.Runs) > 0 && t.Runs[len(t.Runs)-1].Process.To != history.Forever
 }
 
+// MayBeSkipped reports whether the contract c allows that t never begins, and t has not begun.
+func (t *Task) MayBeSkipped(c history.Contract) bool { return c.Exclusive && len(t.Runs) == 0 }
+
 // A TaskRun is one attempt at a task.
 type TaskRun struct {
 	Process *Process
@@ -45,6 +50,18 @@ type TaskRun struct {
 	// Claimed is when the process claimed the task for this run, and Acknowledged is when it had
 	// acknowledged the task afterwards. Each is 0 if the history does not show it.
 	Claimed, Acknowledged time.Duration
+	// Stopped is when the run ended without being done, or 0 if the history does not show that. Error
+	// reports that it ended with an error. Otherwise the process stopped waiting for it.
+	Stopped time.Duration
+	Error   bool
+	// Slow reports that a fault has made the run take long.
+	Slow bool
+}
+
+// End returns when r was done or stopped, or else when its process exited. It is history.Forever if the
+// history shows none of these.
+func (r *TaskRun) End() time.Duration {
+	return min(r.To, cmp.Or(r.Stopped, history.Forever), r.Process.To)
 }
 
 // A Request is a claim or an acknowledgment of a task. By a claim, a process got the task, or would have
@@ -69,6 +86,10 @@ type Process struct {
 	LastReport time.Duration
 	// Unacknowledged has the runs that the process has finished since its last acknowledgment.
 	Unacknowledged []*TaskRun
+	// Slow has the runs of the process that a fault has made take long.
+	Slow []*TaskRun
+
+	signaled bool // whether a fault has killed the process, or has told it to stop
 }
 
 // A TaskLog groups the events of a history by task. The zero value is empty.
@@ -86,6 +107,7 @@ type TaskLog struct {
 	allClaims map[string][]Request // by the ID of the task
 	processes map[int]*Process     // the latest process of each client
 	events    int                  // how many events have been added
+	timesOut  bool                 // whether a process has stopped waiting for a slow run of its own accord
 }
 
 // Tasks returns the log of a whole history.
@@ -117,6 +139,8 @@ func (l *TaskLog) Add(e history.Event) {
 		p.To = e.Time()
 		p.Failed = e.Phase != history.OK
 		p.Killed = e.Phase == history.Info
+	case history.OpFault:
+		p.signaled = p.signaled || e.Phase == history.Invoke && e.Fault.Impact() == fault.Kills
 	case history.OpSubmit, history.OpTask:
 		t := l.byID[e.Task]
 		if t == nil {
@@ -125,10 +149,7 @@ func (l *TaskLog) Add(e history.Event) {
 			l.Tasks = append(l.Tasks, t)
 		}
 		t.Events = append(t.Events, l.events)
-		t.add(e, p)
-		if e.Op == history.OpTask && e.Phase == history.Invoke {
-			t.Runs[len(t.Runs)-1].Claimed = l.takeClaims(t.ID, p)
-		}
+		l.addToTask(t, e, p)
 	case history.OpRequest:
 		l.addRequest(e, p)
 	}
@@ -190,31 +211,48 @@ func (l *TaskLog) Took(t *Task, p *Process, until time.Duration) time.Duration {
 	return 0
 }
 
-// add records e, which is a submission of t, or the beginning or the end of a run in the process p.
-func (t *Task) add(e history.Event, p *Process) {
-	switch {
+// addToTask records e, which is a submission of t, or the beginning or the end of a run in the process p.
+func (l *TaskLog) addToTask(t *Task, e history.Event, p *Process) {
+	switch open := t.openRun(p); {
 	case e.Op == history.OpSubmit:
 		t.Submissions++
 	case e.Phase == history.Invoke:
 		p.LastReport = e.Time()
-		t.Runs = append(t.Runs, &TaskRun{Process: p, From: e.Time(), To: history.Forever})
-	default:
+		r := &TaskRun{Process: p, From: e.Time(), To: history.Forever, Claimed: l.takeClaims(t.ID, p), Slow: e.Slow}
+		t.Runs = append(t.Runs, r)
+		if r.Slow {
+			p.Slow = append(p.Slow, r)
+		}
+	case e.Phase == history.OK:
 		p.LastReport = e.Time()
 		t.Done = true
-		if r := t.openRun(p); r != nil {
-			r.To = e.Time()
-			p.Unacknowledged = append(p.Unacknowledged, r)
+		if open != nil {
+			open.To = e.Time()
+			p.Unacknowledged = append(p.Unacknowledged, open)
 		}
+	case open != nil:
+		open.Stopped = e.Time()
+		open.Error = e.Phase == history.Fail
+		l.timesOut = l.timesOut || open.Slow && !open.Error && !p.signaled
 	}
 }
 
-// openRun returns the first run of t that p has begun and not finished, or nil.
-func (t *Task) openRun(p *Process) *TaskRun {
-	if i := slices.IndexFunc(t.Runs, func(r *TaskRun) bool { return r.Process == p && r.To == history.Forever }); i >= 0 {
-		return t.Runs[i]
+// openRun returns a run of t that p has begun and not ended, or nil. That is the first such run, except that
+// a slow run comes last, because a run that begins beside it ends sooner.
+func (t *Task) openRun(p *Process) (open *TaskRun) {
+	for _, r := range t.Runs {
+		isOpen := r.Process == p && r.To == history.Forever && r.Stopped == 0
+		if isOpen && (open == nil || open.Slow) {
+			open = r
+		}
 	}
-	return nil
+	return open
 }
+
+// Failed reports whether r has ended with an error, or has reached a time limit of the application. A slow
+// run that ends early after SIGTERM may have been canceled instead. It counts as failed only if another
+// slow run shows that there is a limit.
+func (l *TaskLog) Failed(r *TaskRun) bool { return r.Error || r.Slow && r.Stopped > 0 && l.timesOut }
 
 // Running reports whether the latest process of a client has begun a task, and is not done with it.
 func (l *TaskLog) Running(client int, id string) bool {
@@ -223,10 +261,11 @@ func (l *TaskLog) Running(client int, id string) bool {
 }
 
 // Unfinished returns the tasks that were known before a time and are not done. If the history
-// does not show when a task is done (m.Ends is false), it returns the tasks that have not begun.
+// does not show when a task is done (m.Ends is false), it returns the tasks that have not begun. It
+// leaves out a task that has failed, because an application may drop that.
 func (l *TaskLog) Unfinished(m history.TaskProfile, before time.Duration) (tasks []*Task) {
 	for _, t := range l.Tasks {
-		finished := t.Done || !m.Ends && len(t.Runs) > 0
+		finished := t.Done || !m.Ends && len(t.Runs) > 0 || slices.ContainsFunc(t.Runs, l.Failed)
 		if t.Known < before && !finished {
 			tasks = append(tasks, t)
 		}
@@ -285,7 +324,8 @@ func (l *TaskLog) Interrupted(client int, at time.Duration) (*Task, *TaskRun) {
 	p := l.ProcessAt(client, at)
 	for _, t := range slices.Backward(l.Tasks) {
 		for _, r := range t.Runs {
-			if r.Process == p && r.From <= at && at < r.To {
+			// A process that is killed stops waiting for its task, so only a failure ends a run here.
+			if r.Process == p && r.From <= at && at < r.To && !(l.Failed(r) && r.Stopped <= at) {
 				return t, r
 			}
 		}

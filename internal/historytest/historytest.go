@@ -60,6 +60,8 @@ func Fault(name string, client int) *fault.Fault {
 		"pause!":       {Effect: fault.Pause, Target: client},
 		"half-open!":   {Effect: fault.HalfOpen, Target: client},
 		"terminate!":   {Effect: fault.Terminate, Target: client},
+		"slow!":        {Effect: fault.SlowTask, Target: client},
+		"task-error!":  {Effect: fault.TaskError, Target: client},
 		"restart!":     {Effect: fault.StoreRestart, Target: fault.Store},
 		"skew!":        {Effect: fault.ClockOffset, Target: client, Amount: 1},
 		"jump!":        {Effect: fault.ClockJump, Target: client, Amount: 1},
@@ -113,7 +115,7 @@ func (s *scriptState) item(process int, words []string) {
 		return
 	}
 	invoke := history.Event{At: e.At, Client: client, Process: e.Process, Op: op, Phase: history.Invoke,
-		Lock: e.Lock, Task: e.Task, Mode: e.Mode, Grant: e.Grant, Fault: e.Fault, Options: history.Options{Try: e.Try, HasLimit: e.HasLimit, Background: e.Background}}
+		Lock: e.Lock, Task: e.Task, Mode: e.Mode, Grant: e.Grant, Fault: e.Fault, Options: history.Options{Try: e.Try, HasLimit: e.HasLimit, Background: e.Background, Slow: e.Slow}}
 	switch op {
 	case history.OpStore:
 		invoke.Value = e.Value

@@ -122,6 +122,10 @@ var descriptions = map[SymptomKind]Description{
 		Title:  "A task runs twice",
 		Effect: "makes a task run twice",
 	},
+	Overlap: {
+		Title:  "Two runs of the job overlap",
+		Effect: "lets two runs of the job overlap",
+	},
 	TaskLost: {
 		Title:  "A task is lost",
 		Effect: "loses a task",

@@ -100,6 +100,8 @@ const (
 	// RanTwice means that a task was begun more often than it was submitted, or that a job which works
 	// only once was begun again after it had been finished.
 	RanTwice SymptomKind = "ran-twice"
+	// Overlap means that two runs of an exclusive job were in progress at the same time.
+	Overlap SymptomKind = "overlap"
 	// TaskLost means that a task was submitted or begun, and did not finish.
 	TaskLost SymptomKind = "task-lost"
 	// TakesNoTasks means that a replica began no task for a long time, although no other replica

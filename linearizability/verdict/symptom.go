@@ -47,6 +47,8 @@ type Symptom struct {
 	At time.Duration `json:"at_ns"`
 	// Size is the duration of an overlap or, in a random run, of a wait for a stuck lock. Otherwise it is 0.
 	Size time.Duration `json:"size_ns,omitempty"`
+	// Overrun is set if only a slow task explains the symptom. It is how long that task had run by then.
+	Overrun time.Duration `json:"overrun_ns,omitempty"`
 	// Count is set only for a symptom of mutual exclusion or of a promise. It is the number of such
 	// violations in the whole history.
 	Count int `json:"count,omitempty"`

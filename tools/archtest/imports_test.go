@@ -36,7 +36,7 @@ var layers = []layer{
 	{dir: "fault", only: []string{}},
 	{dir: "internal/wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"fault", "internal"}},
-	{dir: "history/worklog", only: []string{"history"}},
+	{dir: "history/worklog", only: []string{"fault", "history"}},
 	{dir: "internal/oracle", only: []string{"history"}},
 	{dir: "internal/historytest", only: []string{"fault", "history", "internal/oracle"}},
 	{dir: "linearizability/limits", only: []string{"history"}},

@@ -22,31 +22,38 @@ func interrupted(p *timeline.Pass, has possession) bool {
 	if process.Killed && process.To <= has.To {
 		return true
 	}
-	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		switch {
-		case !f.Hits(process.Client), f.From > has.To:
-			return false
-		case f.Impact() == fault.Kills:
-			// A process that has been told to stop may drop any task from then on. The span of f may
-			// reach into the life of the replica's next process, but f does that process no harm.
-			return process.From <= f.From
-		case f.To < process.From:
-			return false
-		case process.Failed && process.To <= has.To:
-			// Exiting is a proper reaction to a fault, however late the process notices the fault. A
-			// process that no fault has hit fails by itself.
-			return true
-		case has.unseen && !breaksConnections(f):
-			// The proxy sees the reply to a claim even if a fault holds it back, or pauses its receiver.
-			return false
-		case beganCutOff(f, has):
-			return false
-		case f.Impact() == fault.Cuts && f.Nth > 0 && f.From < has.regained:
-			// The fault hit a single request, before the process got the task for the second time.
-			return false
-		}
-		return hinders(p, f) && reaches(p, f, has) || breaksConnections(f) && mayHaveLostAcknowledgment(p, has)
-	})
+	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return interrupts(p, f, has) })
+}
+
+// interrupts is like interrupted, for the fault f alone.
+func interrupts(p *timeline.Pass, f timeline.Fault, has possession) bool {
+	process := has.process
+	switch {
+	case !f.Hits(process.Client), f.From > has.To:
+		return false
+	case f.Impact() == fault.Kills:
+		// A process that has been told to stop may drop any task from then on. The span of f may
+		// reach into the life of the replica's next process, but f does that process no harm.
+		return process.From <= f.From
+	case f.To < process.From:
+		return false
+	case f.Effect == fault.TaskError && has.From <= f.From && !has.failed && !has.acknowledged:
+		// The task may belong to one batch or transaction with the task that has failed.
+		return true
+	case process.Failed && process.To <= has.To:
+		// Exiting is a proper reaction to a fault, however late the process notices the fault. A
+		// process that no fault has hit fails by itself.
+		return true
+	case has.unseen && !breaksConnections(f):
+		// The proxy sees the reply to a claim even if a fault holds it back, or pauses its receiver.
+		return false
+	case beganCutOff(f, has):
+		return false
+	case f.Impact() == fault.Cuts && f.Nth > 0 && f.From < has.regained:
+		// The fault hit a single request, before the process got the task for the second time.
+		return false
+	}
+	return hinders(p, f) && reaches(p, f, has) || breaksConnections(f) && mayHaveLostAcknowledgment(p, has)
 }
 
 // mayHaveLostAcknowledgment reports whether a connection that broke before the end of the possession can have
@@ -73,10 +80,10 @@ func breaksConnections(f timeline.Fault) bool {
 
 // hinders reports whether f can keep a process from reaching the server in time, without ending the
 // process. A wrong clock cannot. Nor can a delay so brief that the replica can still renew its
-// claims.
+// claims. What a slow task can do is decided in slow.go.
 func hinders(p *timeline.Pass, f timeline.Fault) bool {
 	brief := f.Impact() == fault.Delays && p.IsBrief(f)
-	return !brief && f.Impact() != fault.Skews && f.Impact() != fault.Kills
+	return !brief && !slices.Contains([]fault.Impact{fault.Skews, fault.Kills, fault.HitsTask}, f.Impact())
 }
 
 // beganCutOff reports whether the process began the task without a claim while f kept it from the server,
@@ -178,16 +185,8 @@ func withLongStops(p *timeline.Pass, lease time.Duration) *timeline.Pass {
 // Each interrupted possession explains one repetition. For example, c0's acknowledgment is lost, and
 // both c1 and c2 run the task again. Only one of them is explained, unless c1 was interrupted too.
 func explainedRepeats(p, stalls *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, runs []*worklog.TaskRun) (n int) {
-	last := len(runs) - 1
 	for i, r := range runs {
-		// An interruption of r explains a repetition only if it came before the other attempt began.
-		// Normally the other attempt is the last one. But the last attempt may itself be the
-		// interrupted one: c0 claims the task and is paused, c1 runs the task, and then c0 resumes and
-		// runs it too.
-		other := runs[last].From
-		if i == last {
-			other = runs[last-1].From
-		}
+		other := otherBegan(runs, i)
 		has := possessionOf(p, log, t, r, other)
 		// Stalls also lengthen a possession, so work it out again with only those that count.
 		if has.From <= has.To && (interrupted(p, has) || stalled(stalls, possessionOf(stalls, log, t, r, other))) {
@@ -200,6 +199,17 @@ func explainedRepeats(p, stalls *timeline.Pass, log *worklog.TaskLog, t *worklog
 		}
 	}
 	return n
+}
+
+// otherBegan returns the time before which something must have happened to the attempt runs[i] to explain
+// the last attempt. Normally that is when the last attempt began. But the last attempt may itself be the
+// interrupted one: c0 claims the task and is paused, c1 runs the task, and then c0 resumes and runs it too.
+func otherBegan(runs []*worklog.TaskRun, i int) time.Duration {
+	last := len(runs) - 1
+	if i == last {
+		return runs[last-1].From
+	}
+	return runs[last].From
 }
 
 // isolates reports whether a replica that f hits cannot reach the server at all while f lasts.

@@ -28,7 +28,7 @@ func noneIsLost(p *timeline.Pass) {
 	var calm time.Duration   // when the last fault or drain ended
 	unfinished := func(log *worklog.TaskLog, before time.Duration) []*worklog.Task {
 		return slices.DeleteFunc(log.Unfinished(m, before), func(t *worklog.Task) bool {
-			return t.Known < judged || finishedSilently(p, log, t)
+			return t.Known < judged || t.MayBeSkipped(p.Contract) || !m.Timed && finishedSilently(p, log, t)
 		})
 	}
 	for i, e := range h {

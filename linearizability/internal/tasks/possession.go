@@ -30,6 +30,8 @@ type possession struct {
 	evident time.Duration
 	// began reports that the process began the task.
 	began bool
+	// failed reports that the attempt ended with an error.
+	failed bool
 	// needed is when the process began the task or, if it never did, when it may have claimed the task.
 	needed time.Duration
 	// regained is when the process got the task, if it had begun the task once before. Otherwise it is 0.
@@ -52,7 +54,7 @@ type possession struct {
 // possessionOf returns the possession to which the attempt r at the task t belongs, as far as it
 // lies before the given time.
 func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *worklog.TaskRun, until time.Duration) possession {
-	has := possession{process: r.Process, began: true, needed: r.From, visible: log.ShowsAcknowledgments}
+	has := possession{process: r.Process, began: true, failed: r.Error, needed: r.From, visible: log.ShowsAcknowledgments}
 	has.acknowledged = isAcknowledged(p, r, until)
 	has.kept = until <= r.From || until < r.To && r.To != history.Forever
 	has.unreported = !has.kept && (!has.acknowledged || r.Acknowledged-r.To > limits.EarliestTaskExpiry(p.TTL))

@@ -5,7 +5,8 @@
 // Begin with [Rules]. Each check is a function that takes a [timeline.Pass], called p in these
 // comments. The check reads the history from p, and reports what it finds to p. possession.go
 // works out when a process had a task, interruption.go decides which faults excuse a failure, and
-// loss.go finds the tasks that are lost.
+// slow.go what a slow task explains. loss.go finds the tasks that are lost, and overlap.go the runs of an
+// exclusive job that overlap.
 //
 // The comments use these terms:
 //
@@ -36,29 +37,32 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Properties returns the properties that make up the verdict on a history of tasks. The verdict of
-// each property is NotApplicable until the caller has applied the [Rules].
-func Properties() []verdict.Property {
-	return []verdict.Property{
+// Rules returns the properties that make up the verdict on a history of tasks with the contract c, and
+// the rules that check them, in the order of docs/reference/tasks.md.
+func Rules(c history.Contract) ([]verdict.Property, []timeline.Rule) {
+	properties := []verdict.Property{
 		{Name: verdict.RunsOnce, Class: verdict.Safety, Basis: verdict.Rule},
 		{Name: verdict.Progress, Class: verdict.Liveness, Basis: verdict.Rule},
 	}
-}
-
-// Rules returns the checks of this package, in the order of docs/reference/tasks.md.
-func Rules() []timeline.Rule {
-	return []timeline.Rule{
+	rules := []timeline.Rule{
 		{Property: verdict.RunsOnce, Check: runsOnce},
 		{Property: verdict.Progress, Check: noneIsLost},
 		{Property: verdict.Progress, Check: replicaGoesOn},
 		{Property: verdict.Progress, Check: liveness.ReplicaSucceeds},
 	}
+	if c.Exclusive {
+		properties = slices.Insert(properties, 0, verdict.Property{Name: verdict.MutualExclusion, Class: verdict.Safety, Basis: verdict.Rule})
+		rules = append(rules, timeline.Rule{Property: verdict.MutualExclusion, Check: noneOverlaps})
+	}
+	return properties, rules
 }
 
 // The values of Symptom.Lacks. Each names what a queue would need to avoid a limitation.
 const (
 	exactlyOnce    = "exactly-once delivery"
 	reliableServer = "a server that keeps its guarantees"
+	longerLease    = "a lease that lasts as long as the task"
+	fencing        = "a way to stop a run that has lost its lease"
 )
 
 // excuse grades s as a limitation. The argument lacks names what the queue would need to avoid the
@@ -68,9 +72,10 @@ func excuse(s *verdict.Symptom, lacks string) {
 	s.Lacks = lacks
 }
 
-// runsOnce checks that no task begins more often than it was submitted. A further attempt is a
-// violation, except in two cases, in which it is only a limitation:
+// runsOnce checks that no task begins more often than it was submitted. Each attempt that fails may be
+// retried. Any further attempt is a violation, except in three cases, in which it is only a limitation:
 //
+//   - A slow task has held up an earlier attempt for longer than the user has declared; see overrun.
 //   - The delivery is at-least-once, and an earlier attempt was interrupted, for example by a crash.
 //     Each interruption allows one more attempt; see explainedRepeats.
 //   - The server has broken its own guarantees, for example by losing a write.
@@ -86,20 +91,29 @@ func runsOnce(p *timeline.Pass) {
 	for _, t := range log.Tasks {
 		p.Tally.Count(index.NotExempt)
 		allowed := max(1, t.Submissions) // a task without a recorded submission may run once
-		excused := 0                     // how many of the repetitions so far an interruption explains
+		// These count the repetitions so far that a failure, a slow task and an interruption explain.
+		var retried, overran, excused int
 		for n := allowed; n < len(t.Runs); n++ {
+			runs := t.Runs[:n+1]
+			if failures(p, log, runs) > retried {
+				retried++
+				continue
+			}
 			previous, again := t.Runs[n-1], t.Runs[n]
 			s := verdict.Symptom{
 				Kind: verdict.RanTwice, Note: "the task runs twice",
 				Task: t.ID, Client: again.Process.Client, At: again.From,
 			}
-			assumed := ""
-			switch {
+			remark := ""
+			switch slow := overrunsOf(p, log, t, runs); {
 			case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), s.At):
 				excuse(&s, reliableServer)
+			case len(slow) > overran:
+				remark = slow[overran].explain(p, &s)
+				overran++
 			case p.Contract.Delivery == history.AtLeastOnce:
-				assumed = assumptions(p, log, t, s.At)
-				switch runs := t.Runs[:n+1]; {
+				remark = assumptions(p, log, t, s.At)
+				switch {
 				case explainedRepeats(p, stopped, log, t, runs) > excused:
 					excused++
 					excuse(&s, exactlyOnce)
@@ -110,9 +124,26 @@ func runsOnce(p *timeline.Pass) {
 				}
 			}
 			p.Report(s, cite(p, t, s.At), "began task %s, which c%d had begun %s earlier%s%s",
-				t.ID, previous.Process.Client, index.Text(again.From-previous.From), outcome(p, log, t, previous, s.At), assumed)
+				t.ID, previous.Process.Client, index.Text(again.From-previous.From), outcome(p, log, t, previous, s.At), remark)
 		}
 	}
+}
+
+// failures returns how many of the attempts had failed when the last one began.
+func failures(p *timeline.Pass, log *worklog.TaskLog, runs []*worklog.TaskRun) (n int) {
+	last := len(runs) - 1
+	for _, r := range runs[:last] {
+		if log.Failed(r) && !runsPast(p, r, runs[last].From) {
+			n++
+		}
+	}
+	return n
+}
+
+// runsPast reports whether the attempt r went on after the given time. Its end may be recorded a little late.
+func runsPast(p *timeline.Pass, r *worklog.TaskRun, at time.Duration) bool {
+	end := min(r.End(), p.End)
+	return at < end && p.Running(at, end) > limits.WorkSlack
 }
 
 // outcome returns a clause that says what had become of the attempt r at the task t by the given time, or
