@@ -376,6 +376,8 @@ func (e *engine) noteSeen() {
 				switch {
 				case s.Undecided && workload.Harms(s) && !found[s.Kind]:
 					format = inWords(s.Kind) + " in %s, such as %s, which a recorded stall may explain"
+				case s.Grade == verdict.GradeLimitation && s.Kind == verdict.Overlap && !overlapFails:
+					format = "runs that overlap in %[1]s, which is a limitation of this job"
 				case s.Grade == verdict.GradeLimitation && s.Property == verdict.MutualExclusion && !overlapFails:
 					format = "two holders in %[1]s, which is a limitation of this lock"
 				default:
@@ -394,8 +396,8 @@ func (e *engine) noteSeen() {
 // inWords returns a kind of symptom as it appears in a sentence, such as "two holders".
 func inWords(k verdict.SymptomKind) string { return strings.ReplaceAll(string(k), "-", " ") }
 
-// showsOverlap reports whether a symptom is what a lock exists to prevent: two holders at once, or
-// work without the lock.
+// showsOverlap reports whether a symptom is what a lock exists to prevent: two holders at once, work
+// without the lock, or two runs of a job at once.
 func showsOverlap(s verdict.Symptom) bool {
-	return s.Kind == verdict.TwoHolders || s.Kind == verdict.LateWork
+	return s.Kind == verdict.TwoHolders || s.Kind == verdict.LateWork || s.Kind == verdict.Overlap
 }

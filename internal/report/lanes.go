@@ -168,8 +168,10 @@ func markOf(e *history.Event) string {
 	switch e.Op {
 	case history.OpCrash, history.OpExpire, history.OpLost:
 		return e.Op.String()
-	case history.OpRequest, history.OpSubmit, history.OpTask:
+	case history.OpRequest, history.OpSubmit:
 		return "done"
+	case history.OpTask:
+		return cmp.Or(when(e.Phase == history.Fail || e.Phase == history.Info, "failed"), "done")
 	case history.OpAcquire, history.OpRenew, history.OpRelease, history.OpRead, history.OpWrite:
 		return map[history.Phase]string{history.OK: "done", history.Fail: "failed", history.Info: "failed"}[e.Phase]
 	}

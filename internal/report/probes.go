@@ -231,7 +231,8 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 	if s.Scenario.Kind == history.KindTasks {
 		t.Title = "measured"
 		length := when(m.Work.Tasks.Ends, "each takes up to "+show(m.Work.Tasks.Length))
-		t.add("tasks", clauses(cmp.Or(string(declared.Delivery), string(history.AtLeastOnce)+" by default"), "at most "+show(m.Work.Every)+" apart", length))
+		t.add("tasks", clauses(cmp.Or(string(declared.Delivery), string(history.AtLeastOnce)+" by default"),
+			when(declared.Exclusive, "exclusive"), "at most "+show(m.Work.Every)+" apart", length))
 		if m.Takeover > 0 {
 			t.add("crash", "the interrupted task "+cmp.Or(when(m.Permanent, "did not begin again"), "began again after "+show(m.Takeover)))
 		}

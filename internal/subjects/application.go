@@ -24,6 +24,12 @@ type Application struct {
 	Task     string           `json:"task,omitempty"`
 	Done     string           `json:"done,omitempty"`
 	Delivery history.Delivery `json:"delivery,omitempty"`
+	// Timed, if set, takes the place of Work and Task: each task is a call to the URL in WorkVariable. A program
+	// that makes such calls is timed even if Task is set.
+	Timed bool `json:"timed,omitempty"`
+	// Exclusive and LongestTask are as in history.Contract.
+	Exclusive   bool             `json:"exclusive,omitempty"`
+	LongestTask history.Duration `json:"longest_task,omitzero"`
 	// TTL declares how long the program's lease lasts after a request of its lock. If it is 0, the length is known
 	// only if those requests state it. With tasks, it is how long that of a dead replica may wait.
 	TTL history.Duration `json:"ttl,omitzero"`
@@ -39,14 +45,28 @@ type Application struct {
 	// stands for the variable of this process. They override those that the harness sets.
 	Env []string `json:"env,omitempty"`
 	// Unmatched, if set, is called if Work, Task or Done has matched nothing after some seconds of a first run,
-	// which goes on. It gets the pattern's flag, and the last lines of output without secrets. Each such
+	// which goes on. It gets the pattern's flag or WorkVariable, and the last lines of output without secrets. Each such
 	// run calls it, so calls may be concurrent.
 	Unmatched func(flag string, output []string) `json:"-"`
 }
 
+// WorkVariable is the environment variable with the URL to which a task can post its ID, in place of doing work.
+const WorkVariable = "LOCKPROOF_WORK"
+
+// HasTasks reports whether the replicas of a take turns at tasks. Otherwise they have a leader.
+func (a *Application) HasTasks() bool { return a.Task != "" || a.Timed }
+
+// DescribesTasks reports whether a declares something that only a program with tasks can have.
+func (a *Application) DescribesTasks() bool {
+	return a.Delivery != "" || a.Exclusive || a.LongestTask != 0
+}
+
 // Contract returns what the user has declared about the program.
 func (a *Application) Contract() history.Contract {
-	return history.Contract{Lease: a.Lease, MaxClockSkew: a.MaxClockSkew, Delivery: a.Delivery}
+	return history.Contract{
+		Lease: a.Lease, MaxClockSkew: a.MaxClockSkew,
+		Delivery: a.Delivery, Exclusive: a.Exclusive, LongestTask: a.LongestTask,
+	}
 }
 
 var variableName = regexp.MustCompile(`^[A-Za-z_][\w.-]*(=|$)`)
@@ -59,7 +79,7 @@ func (a *Application) Validate() error {
 	if a.TTL < 0 {
 		return fmt.Errorf("the application's ttl is %s and must not be negative", a.TTL)
 	}
-	if a.Lease.Expires() && a.TTL == 0 && a.Task == "" {
+	if a.Lease.Expires() && a.TTL == 0 && !a.HasTasks() {
 		return fmt.Errorf("--lease %s needs the length of the lease; give it with --ttl", a.Lease)
 	}
 	if _, err := regexp.Compile(a.Work); err != nil {
@@ -76,12 +96,14 @@ func (a *Application) Validate() error {
 
 func (a *Application) validateTasks() error {
 	switch {
-	case a.Task != "" && a.Work != "":
+	case a.HasTasks() && a.Work != "":
 		return errors.New("--work is for a program with a leader, and --task for one whose replicas take turns; give one of them")
-	case a.Task == "" && (a.Done != "" || a.Delivery != ""):
-		return errors.New("--done and --delivery need --task")
-	case a.Task != "" && a.Lease != "":
-		return errors.New("--lease is for a program with a leader; with --task, --delivery says what a fault may do to a task")
+	case a.Task == "" && a.Done != "":
+		return errors.New("--done needs --task")
+	case !a.HasTasks() && a.DescribesTasks():
+		return errors.New("--delivery, --exclusive and --longest-task are for a program with tasks, and --work for one with a leader")
+	case a.HasTasks() && a.Lease != "":
+		return errors.New("--lease is for a program with a leader; with tasks, --delivery says what a fault may do to a task")
 	}
 	return cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done))
 }

@@ -78,9 +78,10 @@ func Shows(r *executor.Result, kind verdict.SymptomKind) bool {
 }
 
 // Harms reports whether s is what a lock or a queue exists to prevent: two holders at once, work
-// without the lock, or a task that ran twice or was lost.
+// without the lock, runs of a job that overlap, or a task that ran twice or was lost.
 func Harms(s verdict.Symptom) bool {
-	return slices.Contains([]verdict.SymptomKind{verdict.TwoHolders, verdict.LateWork, verdict.RanTwice, verdict.TaskLost}, s.Kind)
+	harms := []verdict.SymptomKind{verdict.TwoHolders, verdict.LateWork, verdict.Overlap, verdict.RanTwice, verdict.TaskLost}
+	return slices.Contains(harms, s.Kind)
 }
 
 // Accuses reports whether the checked run r shows a possible violation: either a violation, or harm

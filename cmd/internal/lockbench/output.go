@@ -137,6 +137,12 @@ func applicationLine(a *subjects.Application) (line string) {
 	if a.MaxClockSkew > 0 {
 		line += " --max-clock-skew " + a.MaxClockSkew.String()
 	}
+	if a.Exclusive {
+		line += " --exclusive"
+	}
+	if a.LongestTask > 0 {
+		line += " --longest-task " + a.LongestTask.String()
+	}
 	line += " --"
 	for _, word := range a.Command {
 		line += " " + humanize.ShellQuote(word)

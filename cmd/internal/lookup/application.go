@@ -40,10 +40,13 @@ is a violation; where that end is only a guess, a rival must work beside it.
 --work matches a request as TEXT and as "TEXT -> REPLY". A write that the store
 refuses is no work, and neither is the start of an SQL transaction.
 
-With --task in place of --work, the replicas take turns, as schedulers and queue
-workers do. Each task must run once, none may be lost, and each replica must go
-on taking tasks. --ttl is then how long the task of a dead replica may wait. If
---load prints the ID of each task that it has submitted, each must begin.
+Without --work, the replicas take turns at tasks, as schedulers and queue
+workers do. A task posts its ID to the URL in LOCKPROOF_WORK, which answers when
+the task is done, or else prints lines that match --task and --done. Each task
+must run once, none may be lost, and each replica must go on taking tasks. --ttl
+is then how long the task of a dead replica may wait. If --load prints the ID of
+each task that it has submitted, each must begin. On Kubernetes, a program has
+a leader unless a flag such as --delivery says that it has tasks.
 
 The program, --setup and --load get an empty HOME and few of your variables,
 such as PATH. --env passes more. This is no sandbox.`
@@ -57,6 +60,8 @@ func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Task, "task", "", "like --work, a `regexp` for the beginning of a task; its group is the task's ID")
 	fl.StringVar(&f.Done, "done", "", "like --task, a `regexp` for the end of a task")
 	fl.StringVar((*string)(&f.Delivery), "delivery", "", "the `guarantee` for an interrupted task: at-least-once (default) or at-most-once")
+	fl.BoolVar(&f.Exclusive, "exclusive", false, "the tasks are runs of one job, and no two of them may overlap")
+	fl.DurationVar((*time.Duration)(&f.LongestTask), "longest-task", 0, "how long a task may take; harm from a task that is no slower is a violation")
 	fl.StringVar((*string)(&f.Lease), "lease", "", "the `kind` of the program's lease: fixed, renewed, connection or permanent")
 	fl.DurationVar((*time.Duration)(&f.MaxClockSkew), "max-clock-skew", 0, "how far the wall clocks of the program's hosts may differ, if it needs synchronized clocks")
 	fl.StringVar(&f.Setup, "setup", "", "a shell `command` that prepares the server for the program")
@@ -68,8 +73,12 @@ func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	f.Command = args
 	f.Unmatched = tellUnmatched(cmd.ErrOrStderr(), cmd.Root().Name())
+	// Without a pattern, only Kubernetes has a default for the work of a leader.
+	backendName, _ := cmd.Flags().GetString("backend") // every command that takes a program has the flag
+	hasLeader := backend.StandsFor(backendName) == backend.Kubernetes || f.Lease != ""
+	f.Timed = f.Work == "" && f.Task == "" && (f.DescribesTasks() || !hasLeader)
 	changed := cmd.Flags().Changed
-	described := slices.ContainsFunc([]string{"work", "task", "done", "delivery", "setup", "load", "env"}, changed)
+	described := slices.ContainsFunc([]string{"work", "task", "done", "delivery", "exclusive", "longest-task", "setup", "load", "env"}, changed)
 	switch {
 	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
 		return fmt.Errorf("%s takes no argument, but got %q; a program follows --", cmd.CommandPath(), args[0])
@@ -79,6 +88,8 @@ func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 		return errors.New("--max-clock-skew describes a program after --; a library declares max_clock_skew in its adapter")
 	case changed("max-clock-skew") && f.MaxClockSkew <= 0:
 		return fmt.Errorf("--max-clock-skew is %s and must be positive, since no two clocks agree exactly", f.MaxClockSkew)
+	case changed("longest-task") && f.LongestTask <= 0:
+		return fmt.Errorf("--longest-task is %s and must be positive", f.LongestTask)
 	case len(args) == 0 && (cmd.ArgsLenAtDash() == 0 || described):
 		return errors.New("flags such as --work, --task and --env describe a program, which must follow --")
 	case len(args) > 0 && (changed("subject") || changed("processes")):

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/subjects"
 )
 
 // tellUnmatched returns a subjects.Application.Unmatched that writes a notice to w. It writes one for each
@@ -21,8 +22,11 @@ func tellUnmatched(w io.Writer, command string) func(flag string, output []strin
 		if len(output) > 0 {
 			printed = "The program last printed:"
 		}
-		notice := fmt.Sprintf("%s: No line or request has matched %s yet; still waiting. %s", command, flag, printed)
-		notice = humanize.Wrap(notice, cli.Width)
+		missing := "No line or request has matched " + flag + " yet; still waiting."
+		if flag == subjects.WorkVariable {
+			missing = "No task has called the URL in " + flag + " yet; still waiting. For an unmodified program, give --work or --task."
+		}
+		notice := humanize.Wrap(fmt.Sprintf("%s: %s %s", command, missing, printed), cli.Width)
 		for _, line := range output {
 			notice += "\n" + humanize.Shorten("  "+humanize.Line(line), cli.Width)
 		}

@@ -52,7 +52,7 @@ func (s Scenario) impliedProbeKind() history.Kind {
 	switch {
 	case s.Application == nil:
 		return history.KindLibrary
-	case s.Application.Task == "":
+	case !s.Application.HasTasks():
 		return history.KindLeader
 	}
 	return history.KindTasks

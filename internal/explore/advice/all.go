@@ -11,7 +11,7 @@ import (
 )
 
 // byClocks has the symptoms that a wrong clock can cause by itself.
-var byClocks = kinds{verdict.TwoHolders, verdict.LateWork, verdict.LeaseLost, verdict.Overwrite, verdict.RanTwice}
+var byClocks = kinds{verdict.TwoHolders, verdict.LateWork, verdict.LeaseLost, verdict.Overwrite, verdict.RanTwice, verdict.Overlap}
 
 // ofAll has the advice that applies to every workload.
 var ofAll = []piece{

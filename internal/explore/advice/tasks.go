@@ -1,40 +1,52 @@
 package advice
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 var (
-	ranTwice = kinds{verdict.RanTwice}
-	taskLost = kinds{verdict.TaskLost}
+	ranTwice    = kinds{verdict.RanTwice}
+	taskLost    = kinds{verdict.TaskLost}
+	runsOverlap = kinds{verdict.Overlap}
 )
 
 // ofTasks has the advice on an application with tasks.
 var ofTasks = []piece{
+	{ranTwice, outlasts, "Renew the claim until the task ends, or end the task before the claim does."},
+	{runsOverlap, outlasts, "Let all runs share one lock, and renew it until a run ends, or end the run before the lease does."},
+	{ranTwice, requeuedAfterAck, requeueAtOnce},
+	{runsOverlap, workedOnAfterFault, "No lease can prevent that. If two runs must not both write, fence their writes."},
+	{runsOverlap, overlapsAtShutdown, "Keep the lock until the run has ended, or end the run before releasing the lock."},
 	{kinds{verdict.RanTwice, verdict.TaskLost}, deliveryAllows, "Your tasks must be able to cope with it."},
 	{ranTwice, periodicRepeats, "Keep the claim of a periodic job after its work, until the next run is due."},
 	{ranTwice, claimsRace, "Claim a task in one atomic request, and run it only if that succeeds."},
 	{ranTwice, claimEndsEarly, "Renew the claim during the work, or make it last longer than any task."},
-	{ranTwice, requeuesRace, "Check that a claim has expired and requeue its task in one atomic request."},
+	{ranTwice, requeuesRace, requeueAtOnce},
 	{taskLost, claimCutShort, keepTask},
 	{taskLost, workerDied, keepTask},
+	{kinds{verdict.TakesNoTasks}, stoppedAtFailedTask, "Release the lock or the claim however a task ends, and go on."},
 	{kinds{verdict.TakesNoTasks}, stoppedAtError, "After an error, go on as before it, or exit so that a supervisor starts a new process."},
 }
+
+const requeueAtOnce = "Check that a claim has expired and requeue its task in one atomic request."
 
 const keepTask = "Keep a task in the store until it is done, and return it to the queue when its own claim expires. " +
 	"If that only takes longer, give its time with --ttl. If tasks may be lost, use --delivery at-most-once."
 
-// attempts returns the runs of the symptom's task that had begun. The end of a process ends its run.
+// attempts returns the runs of the symptom's task that had begun. The end of a process ends its run. That a
+// process broke the run off does not, because it does so as it dies.
 func (x *scene) attempts() (runs []span) {
 	for i, e := range x.events {
 		if e.Op == history.OpTask && e.Phase == history.Invoke && e.Task == x.Task {
 			runs = append(runs, spanFrom(x.events[i:], func(o history.Event) bool {
-				return o.Op == history.OpExit || o.Op == history.OpTask && o.Task == e.Task && o.Phase != history.Invoke
+				return o.Op == history.OpExit || o.Op == history.OpTask && o.Task == e.Task && (o.Phase == history.OK || o.Phase == history.Fail)
 			}))
 		}
 	}
@@ -46,9 +58,50 @@ func (x *scene) submission() (history.Event, bool) {
 	return last(x.events, func(e history.Event) bool { return e.Op == history.OpSubmit && e.Task == x.Task })
 }
 
+// brokeAssumption reports whether a clock was wrong, or the server has broken its guarantees.
+func (x *scene) brokeAssumption() bool {
+	return slices.ContainsFunc(x.faults, func(f span) bool { return f.Fault.Impact() == fault.BreaksContract || f.Fault.Impact() == fault.Skews })
+}
+
+func outlasts(x *scene) string {
+	slow, _ := last(x.faults, func(f span) bool { return f.is(fault.SlowTask) })
+	signaled := slices.ContainsFunc(x.faults, func(f span) bool { return f.is(fault.Terminate) && slow.has(f.from) })
+	declared := "If yours take longer, --longest-task makes this a violation."
+	if longest := x.run.Params.Contract.LongestTask; longest > 0 {
+		declared = "Tasks are declared to take up to " + longest.String() + "."
+	}
+	return sayIf(x.Overrun > 0, "%s task is safe only if it takes less than %s. %s",
+		cmp.Or(sayIf(signaled, "After SIGTERM, a"), "A"), humanize.Duration(x.Overrun), declared)
+}
+
+func requeuedAfterAck(x *scene) string {
+	ack, acknowledged := last(x.events, func(e history.Event) bool { return e.Acknowledges && !e.NotApplied && e.Task == x.Task })
+	f, delayed := last(x.faults, func(f span) bool { return f.is(fault.DelayRequest) && f.has(ack.Time()) })
+	return sayIf(acknowledged && delayed && x.hasFault(fault.SlowTask),
+		"c%d acknowledged the task while a request of c%d that names it was delayed.", ack.Client, f.Client)
+}
+
+func workedOnAfterFault(x *scene) string {
+	return sayIf(x.Lacks != "" && len(x.faults) > 0 && !x.brokeAssumption(), "A run went on after a fault that can have cost its lease.")
+}
+
+func overlapsAtShutdown(x *scene) string {
+	f, ok := last(x.faults, func(f span) bool { return f.is(fault.Terminate, fault.KillMain) })
+	begun, _ := last(x.events, func(e history.Event) bool {
+		return e.Op == history.OpTask && e.Client == f.Client && e.Task != x.Task
+	})
+	working := ok && begun.Phase == history.Invoke && !x.did(f.Client, history.OpExit, f.from, x.At)
+	return sayIf(working && f.Client != x.Client, "c%d began a run while c%d was shutting down, and still working.", x.Client, f.Client)
+}
+
+func stoppedAtFailedTask(x *scene) string {
+	e, _ := last(x.events, func(e history.Event) bool { return e.Op == history.OpTask })
+	return sayIf(e.Phase == history.Fail && !x.did(e.Client, history.OpExit, e.Time(), x.At),
+		"No task began after that of c%d had failed, and its process still runs.", e.Client)
+}
+
 func deliveryAllows(x *scene) string {
-	broken := slices.ContainsFunc(x.faults, func(f span) bool { return f.Fault.Impact() == fault.BreaksContract || f.Fault.Impact() == fault.Skews })
-	return sayIf(x.Lacks != "" && !broken, "Delivery is %s, which allows this.", x.run.Params.Contract.Delivery)
+	return sayIf(x.Lacks != "" && !x.brokeAssumption(), "Delivery is %s, which allows this.", x.run.Params.Contract.Delivery)
 }
 
 // plainRepeat returns the two runs of a task that two replicas began, although no fault had done more than delay a message.

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/limits"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // near is how close in time a request must be to an event of a task, to be taken for one of that task.
@@ -23,12 +24,16 @@ func (x *excerpt) followTask(f finding.Finding) {
 	first, _ := f.Interval()
 	id := f.Symptom.Task
 	x.from, x.clients = first-near, []int{f.Symptom.Client}
+	shown := []string{id} // an overlap has a second task
 	for _, i := range x.cited {
 		if e := &x.History[i]; e.Op == history.OpTask {
 			x.clients = appendNew(x.clients, e.Client)
 		}
+		if f.Symptom.Kind == verdict.Overlap {
+			shown = append(shown, x.History[i].Task)
+		}
 	}
-	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.Kind == Work && s.First.Task != id })
+	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.Kind == Work && !slices.Contains(shown, s.First.Task) })
 	x.taskNames = x.namesOf(id)
 	x.requests = slices.DeleteFunc(x.requests, func(q wire.Request) bool {
 		switch {

@@ -67,10 +67,8 @@ func Describe(e *history.Event) string {
 		return "has acknowledged task " + e.Task
 	case e.Op == history.OpSubmit:
 		return "gets task " + e.Task + " from the load"
-	case e.Op == history.OpTask && e.Phase == history.Invoke:
-		return "begins task " + e.Task
 	case e.Op == history.OpTask:
-		return "is done with task " + e.Task
+		return taskPhrases[e.Phase] + " task " + e.Task
 	case e.Op == history.OpGiveUp && e.TimedOut:
 		text = "reaches its wait limit"
 	case calls[e.Op].name != "":
@@ -85,6 +83,10 @@ func Describe(e *history.Event) string {
 		text += ": " + e.Detail
 	}
 	return text
+}
+
+var taskPhrases = map[history.Phase]string{
+	history.Invoke: "begins", history.OK: "is done with", history.Fail: "fails in", history.Info: "breaks off",
 }
 
 func describeCall(e *history.Event) string {

@@ -158,7 +158,7 @@ func (c FailoverConfig) applicationFailures(calm *executor.Result) []fault.Effec
 func (t *tally) addVerdict(ctx context.Context, r *executor.Result) {
 	v := linearizability.Check(ctx, r.Params, r.History)
 	twice := func(s verdict.Symptom) bool {
-		return s.Violates() && (s.Kind == verdict.LateWork || s.Kind == verdict.RanTwice)
+		return s.Violates() && (s.Kind == verdict.LateWork || s.Kind == verdict.RanTwice || s.Kind == verdict.Overlap)
 	}
 	t.update(func() {
 		t.elapsed += r.Params.End
@@ -215,7 +215,7 @@ func gapAnswer(a *subjects.Application, cells []result.Cell) string {
 	}
 	failure := cells[0].Label(result.FailureLabel)
 	what := "Gap in the work"
-	if a.Task != "" {
+	if a.HasTasks() {
 		what = "Wait of an interrupted task"
 	}
 	return fmt.Sprintf("%s (%s): %s.", what, failure, summarizeSeries(cells, result.FailureLabel, failure))

@@ -97,7 +97,7 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	}
 	if app.Work == "" && backend.StandsFor(s.Backend) != backend.Kubernetes {
 		return nil, fmt.Errorf("%w: on this backend, --work must say which lines of output, or which requests, are work; "+
-			"for a scheduler or a queue, use --task", executor.ErrSetup)
+			"a scheduler or a queue takes neither --work nor --lease", executor.ErrSetup)
 	}
 	c, err := replica.NewClassifier(app.Work, s.Probe.Profile.Work, replicas.Secrets())
 	if err != nil {

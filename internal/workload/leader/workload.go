@@ -22,10 +22,9 @@ type Workload struct{ replica.Defaults }
 // Kind returns the kind of the runs of an application with a leader.
 func (Workload) Kind() history.Kind { return history.KindLeader }
 
-// Takes reports whether this workload can probe the subject. That is so for an application for which
-// the user has not given --task.
+// Takes reports whether this workload can probe the subject. That is so for an application without tasks.
 func (Workload) Takes(subject subjects.Subject) bool {
-	return subject.Application != nil && subject.Application.Task == ""
+	return subject.Application != nil && !subject.Application.HasTasks()
 }
 
 // NewPlayer returns the workload.Player with which package explore runs probes. It calls Play for

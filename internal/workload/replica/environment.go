@@ -61,11 +61,12 @@ type environment struct {
 // A site is where a probe takes place: its server, its lock and its directory. All environments of
 // the probe are made from the same site.
 type site struct {
-	app      *subjects.Application
-	scenario scenario.Scenario
-	direct   subject.Server // how to reach the server without any proxy
-	lock     string         // the value of {lock}: a random name for this probe's lock
-	dir      string         // the probe's temporary directory
+	app       *subjects.Application
+	scenario  scenario.Scenario
+	direct    subject.Server // how to reach the server without any proxy
+	lock      string         // the value of {lock}: a random name for this probe's lock
+	dir       string         // the probe's temporary directory
+	variables []string       // see Hooks.Variables
 }
 
 // ForAnyProbe rewrites a regular expression that was derived from this probe's requests, so that it
@@ -109,7 +110,7 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 	// All commands of the probe share one HOME, as the processes of one user do.
 	home := filepath.Join(s.dir, "home")
 	e.variables = append(e.variables, "HOME="+home)
-	for _, variable := range slices.Concat(ownVariables, tested.variables, tested.settings) {
+	for _, variable := range slices.Concat(ownVariables, tested.variables, tested.settings, s.variables) {
 		e.variables = append(e.variables, e.expand(variable))
 	}
 	for name, value := range e.values {

@@ -56,6 +56,10 @@ type Hooks struct {
 	// see Group.Lock.
 	Event func(history.Event)
 
+	// Variables is optional. It has further environment variables for all commands, as NAME=VALUE with
+	// placeholders.
+	Variables []string
+
 	// LoadLine is optional. It is called for each line that the load prints.
 	LoadLine func(line string)
 	// LoadMustWait is optional. It is polled, and the load is suspended while it returns true.
@@ -80,6 +84,7 @@ type Hooks struct {
 func (g *Group) Play(ctx context.Context, backends []backend.Kind, hooks Hooks) (r *executor.Result, err error) {
 	s := g.scenario
 	g.hooks = hooks
+	g.variables = hooks.Variables
 	dir, err := tempdir.New("replicas")
 	if err != nil {
 		return nil, err
@@ -147,7 +152,7 @@ func (g *Group) boot(m world.Machine) (_ world.Client, err error) {
 	}
 	g.replicas = append(g.replicas, r)
 	g.direct = r.host.Direct()
-	r.env, err = g.newEnvironment(fmt.Sprintf("replica-%d", r.index), m.Env().Server)
+	r.env, err = g.newEnvironment(r.Name(), m.Env().Server)
 	return r, err
 }
 

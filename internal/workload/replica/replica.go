@@ -127,6 +127,9 @@ func (r *Replica) Wanted() bool { return r.wanted.Load() }
 // Index returns the replica's client number in the history and in the log of requests.
 func (r *Replica) Index() int { return r.index }
 
+// Name returns the value of the placeholder {name} in the replica's command.
+func (r *Replica) Name() string { return fmt.Sprintf("replica-%d", r.index) }
+
 // Crash implements world.Client. The world calls it just before it kills the replica's process. The
 // application then stays down until Start is called.
 func (r *Replica) Crash() {

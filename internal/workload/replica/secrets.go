@@ -62,17 +62,10 @@ func WithoutSecrets(a *subjects.Application) *subjects.Application {
 		}
 		return secrets.String(text)
 	}
-	shown := &subjects.Application{
-		Work:         a.Work,
-		Task:         a.Task,
-		Done:         a.Done,
-		Delivery:     a.Delivery,
-		TTL:          a.TTL,
-		Lease:        a.Lease,
-		MaxClockSkew: a.MaxClockSkew,
-		Setup:        mask(a.Setup),
-		Load:         mask(a.Load),
-	}
+	shown := new(*a)
+	shown.Setup, shown.Load = mask(a.Setup), mask(a.Load)
+	shown.Command, shown.Env = nil, nil // they are masked below
+	shown.Unmatched = nil
 	for _, pattern := range []*string{&shown.Work, &shown.Task, &shown.Done} {
 		if secrets.String(*pattern) != *pattern {
 			// Replace the whole pattern, because masking only a part might leave an invalid regular

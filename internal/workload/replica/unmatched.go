@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/subjects"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 	recentLines = 5
 )
 
-// A pattern is a regular expression of the user's.
+// A pattern is a regular expression of the user's, or stands for the URL that tasks call instead.
 type pattern struct {
 	flag, text string
 	// matched reports whether the pattern has matched for a replica with the given state.
@@ -28,6 +30,9 @@ type pattern struct {
 func (g *Group) patterns() []pattern {
 	begun := func(s State) bool { return s.Units > 0 }
 	ended := func(s State) bool { return s.Done > 0 }
+	if g.app.Timed {
+		return []pattern{{flag: subjects.WorkVariable, matched: begun}}
+	}
 	all := []pattern{{"--work", g.app.Work, begun}, {"--task", g.app.Task, begun}, {"--done", g.app.Done, ended}}
 	return slices.DeleteFunc(all, func(p pattern) bool { return p.text == "" })
 }

@@ -69,7 +69,7 @@ func (x *traffic) acknowledgments(kinds []string) (events history.Events) {
 		again := func(o taskRun) bool {
 			return o.task == r.task && o.Process == r.Process && r.To < o.From && o.earliestEnd() <= at
 		}
-		if at < r.Process.To && !slices.ContainsFunc(ended, again) {
+		if at < r.Process.To && !slices.ContainsFunc(ended, again) && (!r.Slow || x.acceptedAsUsual(candidates, r, ended)) {
 			events = append(events, taskEvent(at, r.Process, r.task, history.Options{Acknowledges: true}))
 		}
 		if q := x.failedAcknowledgment(candidates, r); q != nil && q.Sent < at {
@@ -105,7 +105,8 @@ func (x *traffic) failedAcknowledgment(candidates []candidate, r taskRun) *reque
 // acknowledgedUnfinished returns by when a process had acknowledged the task t, if no replica has reported
 // the end of t. Otherwise, or if the process has not acknowledged t, it returns history.Forever.
 func (x *traffic) acknowledgedUnfinished(candidates []candidate, t *worklog.Task, process *worklog.Process) (at time.Duration) {
-	if t.Done {
+	// After a run that is known to have stopped, the same request may report its failure.
+	if t.Done || slices.ContainsFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.Stopped > 0 }) {
 		return history.Forever
 	}
 	took := x.log.Took(t, process, history.Forever)
@@ -176,9 +177,51 @@ func (x *traffic) nextEnd(r taskRun) time.Duration {
 	return end
 }
 
+// acceptedAsUsual reports whether the server answered the acknowledgment of the slow run r as it has answered
+// that of another run. If the lease has run out, the request may do nothing, and only its reply shows that.
+// For example, a script returns -2 in place of 1. A reply such as nil or OK, without a count, shows nothing.
+func (x *traffic) acceptedAsUsual(candidates []candidate, r taskRun, ended []taskRun) bool {
+	own := slices.DeleteFunc(slices.Clone(candidates), func(c candidate) bool { return !c.named && (!c.prompt || c.poll) })
+	unusual := func(c candidate) bool {
+		q := x.acknowledging(c, r)
+		return q == nil || !slices.ContainsFunc(ended, func(other taskRun) bool {
+			usual := x.acknowledging(c, other)
+			return other.To < r.From && usual != nil && withoutIDs(usual.Reply) == withoutIDs(q.Reply)
+		})
+	}
+	counts := func(c candidate) bool {
+		q := x.acknowledging(c, r)
+		return hasDigit(q.Reply) && !findsNothing(q.Request)
+	}
+	return !slices.ContainsFunc(own, unusual) && slices.ContainsFunc(own, counts)
+}
+
+// withoutIDs returns a reply with # in the place of IDs and times. Short numbers stay, because they may be
+// counts or error codes.
+func withoutIDs(reply string) string {
+	return number.ReplaceAllStringFunc(reply, func(word string) string {
+		if len(word) > len("-1") {
+			return "#"
+		}
+		return word
+	})
+}
+
 // completed returns by when the server had handled the first request of the candidate c that can have
 // acknowledged r. It returns history.Forever if there is no such request.
 func (x *traffic) completed(c candidate, r taskRun) time.Duration {
+	switch q := x.acknowledging(c, r); {
+	case q == nil:
+		return history.Forever
+	case c.atOnce:
+		return q.Answered
+	default:
+		return q.Delivered
+	}
+}
+
+// acknowledging returns the first request of the candidate c that can have acknowledged r, or nil.
+func (x *traffic) acknowledging(c candidate, r taskRun) *request {
 	from := r.To
 	if c.named || c.prompt {
 		// The end of a task may be recorded late, so accept a request that seems to come just before
@@ -196,13 +239,10 @@ func (x *traffic) completed(c candidate, r taskRun) time.Duration {
 	for _, q := range c.requests {
 		inTime := from <= q.Sent && (q.Sent < until || q.Sent-limits.StepSlack <= r.To)
 		if q.process == r.Process && inTime && (!c.named || x.mentions(q.arguments, r.task)) {
-			if c.atOnce {
-				return q.Answered
-			}
-			return q.Delivered
+			return q
 		}
 	}
-	return history.Forever
+	return nil
 }
 
 // candidateOf describes the requests of one kind, given the task runs that have ended.

@@ -2,8 +2,9 @@
 // replicas work, and each task should run once. If a fault interrupts a task, the declared delivery
 // says whether the task may run again (at least once) or may be lost (at most once).
 //
-// The user gives patterns that capture a task's ID from a line of output or a request: --task matches
-// when a task begins, and the optional --done when it ends. Some further terms:
+// A task posts its ID to a URL, and the answer ends the task; such a task is called timed. Or else the
+// user gives patterns that capture the ID from a line of output or a request: --task matches when a task
+// begins, and the optional --done when it ends. Some further terms:
 //
 //   - A claim consists of the requests with which a replica takes a task.
 //   - An acknowledgment consists of the requests with which a replica reports that a task is done.
@@ -36,6 +37,8 @@
 //	measure.go   the first run, and the profile that is measured from it
 //	glance.go    the glance, and the shorter scripts of early runs
 //	events.go    which lines and requests begin or end a task
+//	calls.go     serves the URL that timed tasks call
+//	slow.go      the probes in which a timed task is slow or fails
 //	mistakes.go  the signs of a mistake in those lines, or in the load
 //	requests.go  the kinds of requests at which faults are aimed
 //	requeue.go   the probes that hit a task's return to the queue

@@ -20,7 +20,7 @@ import (
 // A taskTracker follows the tasks of one probe.
 type taskTracker struct {
 	// beginPattern is the pattern of --task. It matches where a task begins, and captures the task's
-	// ID.
+	// ID. It is nil if the tasks are timed.
 	beginPattern *regexp.Regexp
 	// donePattern is the pattern of --done. It matches where a task ends, and captures the task's ID.
 	// It is nil if the user gave none.
@@ -46,27 +46,27 @@ func (k *taskTracker) add(e history.Event) {
 
 // taskID tries the pattern on each of the texts, and returns the ID that the first match captures. It
 // returns "" if the pattern is nil or matches no text.
-//
-// An ID that cannot be shown in a report, because it is binary, very long or contains a secret, is
-// replaced by a short hash. Unlike masking or truncation, hashing keeps different IDs different.
 func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
-	const maxID = 200 // bytes
 	if pattern == nil {
 		return ""
 	}
 	for _, text := range texts {
-		m := pattern.FindStringSubmatch(text)
-		if len(m) < 2 {
-			continue
+		if m := pattern.FindStringSubmatch(text); len(m) > 1 {
+			return g.showable(m[1])
 		}
-		id := m[1]
-		binary := strings.ContainsFunc(id, func(c rune) bool { return !unicode.IsPrint(c) || c == unicode.ReplacementChar })
-		if binary || len(id) > maxID || g.Secrets().String(id) != id {
-			return fmt.Sprintf("#%.6x", sha256.Sum256([]byte(id)))
-		}
-		return id
 	}
 	return ""
+}
+
+// showable returns the ID of a task, or a short hash if the ID cannot be shown in a report because it is binary,
+// is very long or contains a secret. Unlike masking or truncation, hashing keeps different IDs different.
+func (g *group) showable(id string) string {
+	const maxID = 200 // bytes
+	binary := strings.ContainsFunc(id, func(c rune) bool { return !unicode.IsPrint(c) || c == unicode.ReplacementChar })
+	if binary || len(id) > maxID || g.Secrets().String(id) != id {
+		return fmt.Sprintf("#%.6x", sha256.Sum256([]byte(id)))
+	}
+	return id
 }
 
 // noteTask records that r has begun or finished a task, if one of the texts matches --task or

@@ -28,7 +28,7 @@ func (g *group) firstRun() {
 	started := g.Now()
 	g.Wait(max(3*time.Second, limits.TaskMargin(g.Params())))
 	g.awaitTasks(sampleTasks)
-	if g.app.Done != "" {
+	if g.seesEnds() {
 		// Watch for long enough to see acknowledgments that a timer sends.
 		g.Wait(max(0, started+limits.LatestAcknowledgment-g.Now()))
 	}
@@ -53,19 +53,26 @@ func (g *group) startAndLearn() {
 	g.startFirst(replica.FirstUnits)
 	// Learn from the first tasks how the load prints the IDs of the tasks that it submits.
 	g.learnSubmissions()
+	if g.app.Exclusive && !g.seesEnds() { // only now is it known that the tasks make no calls
+		g.Stop(g.Failure(g.Replicas()[0], "--exclusive needs to know when a task ends; give --done"))
+	}
 	// Stop g.classifier from learning before the other replicas start. From then on, the first replica
 	// can lose a race for a task, so an ambiguous reply may really be a refusal.
 	g.classifier.StopLearning()
 	g.startOthers(g.measureTasks().Every.D())
 }
 
-// awaitFirstEnd waits until some task is done, if the user gave --done. If none is, it stops the script
-// with a set-up error.
+// awaitFirstEnd waits until some task is done, if the ends of tasks are seen. If none is, it stops the
+// script with a set-up error.
 func (g *group) awaitFirstEnd() {
 	ended := func(l *worklog.TaskLog) bool {
 		return slices.ContainsFunc(l.Tasks, func(t *worklog.Task) bool { return t.Done })
 	}
-	if g.app.Done != "" && !g.poll(replica.FirstStartLimit, ended) {
+	switch {
+	case !g.seesEnds() || g.poll(replica.FirstStartLimit, ended):
+	case g.app.Timed:
+		g.Stop(g.Failure(g.Replicas()[0], "no task was done within a minute; a task must wait for the answer to its call"))
+	default:
 		g.Stop(g.Failure(g.Replicas()[0], "no task was done within a minute; check --done"))
 	}
 }
@@ -76,7 +83,7 @@ func (g *group) measureTasks() (m history.Work) {
 	g.Lock()
 	defer g.Unlock()
 	m.AmbiguousWork = g.Secrets().String(g.classifier.Learned())
-	m.Tasks = history.TaskProfile{Ends: g.app.Done != "", Loaded: g.app.Load != ""}
+	m.Tasks = history.TaskProfile{Ends: g.seesEnds(), Timed: g.app.Timed, Loaded: g.app.Load != ""}
 	if g.load.submitPattern != nil {
 		m.Tasks.Submits = g.load.submitPattern.String()
 		m.Tasks.Ignored = g.load.lastIgnoredLine()

@@ -55,7 +55,7 @@ func (k *taskTracker) explainRepeats(requests []wire.Request) string {
 	}
 	if len(doubled) > len(begun)*2/3 {
 		return "one replica seems to begin nearly every task more than once, such as " + doubled[0].ID +
-			"; let --task match only once for each task"
+			"; let --task match only once for each task, or let each make only one call"
 	}
 	// If no new ID has come for half of the time, and the load vouches for none, the IDs are not unique.
 	if len(repeated) > len(begun)*2/3 && repeated[0].Submissions == 0 {
@@ -82,7 +82,7 @@ func (k *taskTracker) beginsAnew(t *worklog.Task, i int, requests []wire.Request
 	})
 }
 
-// A misprintError has the set-up error for an ID that cannot be right. It does not unwrap to that error,
+// A misprintError has the set-up error for an ID or a call that cannot be right. It does not unwrap to that error,
 // which in a probe with a fault would mean only that a replica failed to start.
 type misprintError struct{ error }
 

@@ -28,14 +28,20 @@ const taskCall = "task"
 // apart, because they harm a task in different ways and so are separate problems.
 const crashedTrigger workload.Trigger = "crashed"
 
+// The triggers of the faults that hit a task.
+const (
+	slowTrigger   workload.Trigger = "slow"
+	failedTrigger workload.Trigger = "failed"
+)
+
 // taskFault returns the fault that is blamed for a symptom of the probe p. That is normally the
 // probe's fault.
 //
-// In a probe with the reaction replica.Terminated, the fault only delays a reply, so that the script
+// In a probe with the reaction replica.Terminated, the fault may only delay a reply, so that the script
 // can send SIGTERM while the victim waits for that reply. The signal is then blamed, and not the
 // delay.
 func taskFault(p *script.Probe) fault.Fault {
-	if p.Reaction == replica.Terminated {
+	if p.Reaction == replica.Terminated && p.Fault.Effect == fault.DelayReply {
 		return fault.Fault{Effect: fault.Terminate}
 	}
 	return p.Fault
@@ -45,13 +51,15 @@ func taskFault(p *script.Probe) fault.Fault {
 // to blame, but not in which step that fault began; see taskCall.
 func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	f := taskFault(r.Scenario.Probe)
-	kills := map[fault.Effect]workload.Trigger{
+	triggers := map[fault.Effect]workload.Trigger{
 		fault.Crash:     crashedTrigger,
 		fault.KillMain:  crashedTrigger,
 		fault.Terminate: workload.CanceledCall,
+		fault.SlowTask:  slowTrigger,
+		fault.TaskError: failedTrigger,
 	}
-	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(kills[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
-	if s.Lacks != "" && m.Trigger != workload.ServerBroken {
+	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(triggers[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
+	if s.Lacks != "" && s.Overrun == 0 && m.Trigger != workload.ServerBroken {
 		// s.Lacks is set if the application has no means to prevent the symptom. Here the server has kept
 		// its guarantees, so the symptom is one that the user's --delivery allows. For example,
 		// at-least-once allows an interrupted task to run twice. That is so for any fault, so blame no
@@ -68,6 +76,10 @@ const (
 	atUpkeep = "upkeep"
 	// atShutdown stands for what a replica does when it is asked to end, or has lost its main process.
 	atShutdown = "shutdown"
+	// atOverrun stands for the renewals that a slow task needs, and atFailure for what a replica does
+	// when a task has failed or has reached its time limit.
+	atOverrun = "overrun"
+	atFailure = "failure"
 )
 
 // Trace returns the origin of a symptom.
@@ -78,6 +90,9 @@ func (Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 		// If a plain crash does the same harm, the manner in which the replica ends plays no part.
 		o.Parts = append(o.Parts,
 			workload.ProbeName(p.Point, fault.Crash, script.Stays), workload.ProbeName(p.Point, fault.Crash, p.Reaction))
+	}
+	if p.Fault.Effect == fault.SlowTask && p.Reaction == replica.Terminated {
+		o.Parts = append(o.Parts, workload.ProbeName(p.Point, fault.Terminate, script.Stays))
 	}
 	for _, f := range workload.OtherFaults(r, s) {
 		switch f.Effect {
@@ -104,8 +119,12 @@ func requestsOf(r *executor.Result, s verdict.Symptom) []string {
 		return []string{Claim}
 	case f.Impact() == fault.Skews:
 		return []string{workload.ClockReading}
-	case f.Effect == fault.Terminate, f.Effect == fault.KillMain:
+	case f.Effect == fault.Terminate, f.Effect == fault.KillMain, r.Scenario.Probe.Reaction == replica.Terminated:
 		return []string{atShutdown}
+	case s.Overrun > 0:
+		return []string{atOverrun}
+	case f.Impact() == fault.HitsTask && step == Work:
+		return []string{atFailure}
 	case f.Effect == fault.Crash && s.Kind != verdict.TaskLost:
 		return []string{Requeue} // the dead replica does nothing, so the harm comes from the recovery
 	case step == Claim && claimMayBeAck(r.Scenario.Probe) && !unbegun:
@@ -172,7 +191,12 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	words := s.Kind.Describe()
 	title := words.Title + ", without any fault"
 	if cause := f.Effect.Noun(); cause != "" {
-		if f.Impact() != fault.Skews {
+		switch {
+		case f.Effect == fault.SlowTask && r.Scenario.Probe.Reaction == replica.Terminated:
+			cause = "SIGTERM during " + cause
+		case isSlowRace(r.Scenario.Probe) && s.Overrun == 0:
+			cause += " that ends while it is requeued"
+		case f.Impact() != fault.Skews && f.Impact() != fault.HitsTask:
 			cause += taskMoments[step]
 		}
 		if StaysDown(*r.Scenario.Probe) {

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,9 +17,12 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A planner measures an application with tasks, and plans its probes.
@@ -37,6 +41,7 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 		return err
 	}
 	e.noteUnseenTasks()
+	defer e.noteSlowTask()
 	return e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
 }
 
@@ -111,17 +116,65 @@ func (e *planner) planFaults() {
 	if TooShort(m) {
 		e.NoteNotTested("faults during a task", "the tasks are over too soon; let each take 0.3s")
 	}
-	if !e.Profile.Permanent && m.Ends && m.Length < e.Profile.Takeover {
-		e.NoteNotTested("a task that outlasts its lease", "if yours can, do a second run with such a task")
+	requeues := e.Profile.Takeover > 0 && !e.Profile.Permanent
+	if m.Timed && requeues && m.Requeue == "" {
+		e.NoteNotTested("a slow task that ends while it is requeued", "no request that names a task was seen to requeue it")
 	}
+	if !m.Timed {
+		e.NoteNotTested("a task that is slow or fails",
+			`replace the task's sleep by a POST of its ID, as in: curl -fsS -d "$id" "$`+subjects.WorkVariable+`"`)
+	}
+}
+
+// noteSlowTask tells the user what became of a slow task, even if that is no finding. It also says what the slow
+// tasks have failed to test.
+func (e *planner) noteSlowTask() {
+	result := func(r script.Reaction) *executor.Result {
+		if x := e.Find(workload.ProbeName(script.Point{Step: Work}, fault.SlowTask, r)); x != nil && x.Decided() {
+			return x.Result()
+		}
+		return new(executor.Result)
+	}
+	if fate := fateOfSlowTask(result(script.Stays)); fate != "" {
+		e.Note("a slow task " + fate)
+	}
+	if _, run := lastSlowRun(worklog.Tasks(result(asDeclared).History)); run != nil && run.Stopped > 0 {
+		e.NoteNotTested("a task that takes as long as --longest-task", "its replica hung up after "+humanize.Duration(run.Stopped-run.From))
+	}
+	races := slices.DeleteFunc(slices.Clone(e.Plan()), func(x workload.Planned) bool { return !isSlowRace(new(x.Probe())) || !x.Ran() })
+	if len(races) > 0 && !slices.ContainsFunc(races, func(x workload.Planned) bool { return hadSlowRace(x.Result()) }) {
+		e.NoteNotTested("a slow task that ends while it is requeued", "no replica requeued it, or its acknowledgment was not seen to succeed")
+	}
+}
+
+// fateOfSlowTask completes a sentence about the slow task of r. It returns "" if there was none.
+func fateOfSlowTask(r *executor.Result) string {
+	t, run := lastSlowRun(worklog.Tasks(r.History))
+	if t == nil || run.End() == history.Forever {
+		return ""
+	}
+	took := humanize.Duration(run.End() - run.From)
+	overrun := slices.IndexFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Overrun > 0 })
+	switch again := runAfter(t, run.From); {
+	case overrun >= 0:
+		return "is safe only if it takes less than " + humanize.Duration(r.Verdict.Symptoms[overrun].Overrun)
+	case run.Stopped > 0 && again != nil:
+		return "ended after " + took + ", when its replica hung up, and ran again"
+	case run.Stopped > 0:
+		return "ended after " + took + ", when its replica hung up, and was not seen to run again"
+	case again == nil && !workload.Accuses(r):
+		return "took " + took + ", and ran once"
+	}
+	return ""
 }
 
 // CheckName returns an error if the name can select no probe of any application with tasks.
 func (Workload) CheckName(name string) error {
-	// An application has all probes if it has a load, and every sort of request in every step.
+	// An application has all probes if it has a load, timed tasks of a declared length, and every sort of request in every step.
 	const requests = "request\nrequest" + findsOrphan
-	m := history.TaskProfile{Loaded: true, Claim: requests, Ack: requests, Requeue: requests}
+	m := history.TaskProfile{Loaded: true, Timed: true, Claim: requests, Ack: requests, Requeue: requests}
 	p := history.Params{TTL: time.Second, Profile: &history.Profile{Work: history.Work{Tasks: m}}} // no name depends on the lease
+	p.Contract.LongestTask = history.Duration(time.Second)
 	possible := append([]script.Probe{{Script: replica.InTurn}, {Script: replica.Together}}, Probes(p)...)
 	return workload.CheckName(name, possible, "an application with tasks")
 }
@@ -136,7 +189,9 @@ func (e *planner) noteUnseenTasks() {
 	if m.Ends && m.AfterTask == "" {
 		e.NoteNotTested("whether a task that repeats after a lost connection had been acknowledged", "no acknowledgment was recognized")
 	}
-	if m.Submits == "" {
+	if e.Subject.Application.Exclusive {
+		e.NoteNotTested("whether every task begins", "an exclusive job may skip a run")
+	} else if m.Submits == "" {
 		e.NoteNotTested("whether every task begins",
 			"that needs a --load that prints the ID of each task on a line; an ID must contain a digit")
 	}

@@ -112,7 +112,7 @@ func (Workload) Revise(r *executor.Result, m history.Profile) (waited bool) {
 
 // seesAlike reports whether runs with these two profiles recognize the same tasks.
 func seesAlike(a, b history.Work) bool {
-	return a.AmbiguousWork == b.AmbiguousWork && a.Tasks.Submits == b.Tasks.Submits
+	return a.AmbiguousWork == b.AmbiguousWork && a.Tasks.Submits == b.Tasks.Submits && a.Tasks.Timed == b.Tasks.Timed
 }
 
 // playsAlike reports whether a run that was played with the parameters of the glance can stand in for

@@ -6,6 +6,7 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"sync/atomic"
@@ -30,10 +31,36 @@ import (
 // profile in the result's Scenario.Probe. That profile does not yet say how long it takes until an
 // interrupted task begins again, because only a run with a crash can show that.
 func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error) {
+	if s.Probe.Profile.Work.Tasks.Timed {
+		app = withoutPatterns(app)
+	}
 	g, err := newGroup(app, s)
 	if err != nil {
 		return nil, err
 	}
+	r, err := g.run(ctx, backends)
+	if errors.Is(err, errTimed) {
+		// Start again, so that no task is counted both by its lines and by its call.
+		return Play(ctx, withoutPatterns(app), s, backends)
+	}
+	return r, err
+}
+
+// withoutPatterns returns a copy of app whose tasks are known by their calls alone.
+func withoutPatterns(app *subjects.Application) *subjects.Application {
+	timed := *app
+	timed.Task, timed.Done = "", ""
+	timed.Timed = true
+	return &timed
+}
+
+// run plays the group's probe, and serves the calls of its tasks meanwhile.
+func (g *group) run(ctx context.Context, backends []backend.Kind) (*executor.Result, error) {
+	url, stop, err := g.serveCalls()
+	if err != nil {
+		return nil, err
+	}
+	defer stop()
 	return g.Play(ctx, backends, replica.Hooks{
 		Classifier:   g.classifier,
 		ClassOf:      g.chooseRequests(g.Secrets()),
@@ -41,6 +68,7 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 		Line:         g.noteLine,
 		Request:      g.noteRequest,
 		Event:        g.tasks.add,
+		Variables:    []string{subjects.WorkVariable + "=" + url + "/{name}"},
 		LoadLine:     g.readLoad,
 		LoadMustWait: g.loadMustWait,
 		Complete:     g.completeHistory,
@@ -95,7 +123,15 @@ type group struct {
 	// orphan is the ID of the latest orphan, shortened as in the log of requests. It is set only while
 	// the fault waits for a request that concerns that task.
 	orphan atomic.Pointer[string]
+	// wanted, if set, becomes the next call of a task, which the script then ends itself; see catchCall.
+	wanted atomic.Pointer[call]
 }
+
+// matchesNothing is the pattern of work if no request stands for a task.
+const matchesNothing = `[^\s\S]`
+
+// seesEnds reports whether the history shows when a task is done.
+func (g *group) seesEnds() bool { return g.app.Timed || g.app.Done != "" }
 
 // newGroup returns the group for the probe of s. It returns an error if the application cannot run on
 // the backend, or if the application, the probe or a pattern in the profile is invalid.
@@ -111,8 +147,11 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	g.tasks.beginnings = map[string][]string{}
 	g.tasks.printed = map[string]string{}
 	m := g.probe.Profile.Work
-	either := app.Task
-	g.tasks.beginPattern = regexp.MustCompile(app.Task)
+	either := matchesNothing
+	if app.Task != "" {
+		g.tasks.beginPattern = regexp.MustCompile(app.Task)
+		either = app.Task
+	}
 	if app.Done != "" {
 		g.tasks.donePattern = regexp.MustCompile(app.Done)
 		either = fmt.Sprintf("(?:%s)|(?:%s)", app.Task, app.Done)

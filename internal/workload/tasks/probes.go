@@ -4,6 +4,7 @@ package tasks
 // fault, the step at which the fault begins, and a reaction. steps.go plays the probes.
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +30,8 @@ const (
 	// Ack means that the fault hits one of the requests with which the victim acknowledges a task.
 	Ack = "ack"
 	// Requeue means that a replica has crashed during a task, and that the fault then hits one of the
-	// requests with which another replica returns that task to the queue.
+	// requests with which another replica returns that task to the queue. With fault.SlowTask, the
+	// replica is only slow, and finishes the task just before that request arrives.
 	Requeue = "requeue"
 )
 
@@ -68,7 +70,7 @@ func Probes(p history.Params) (probes []script.Probe) {
 			probes = append(probes, probesAtTime(fault.Fault{Effect: effect}, script.Point{Step: step}, lease)...)
 		}
 	}
-	probes = append(probes, backlogProbes(p.Profile.Work.Tasks)...)
+	probes = slices.Concat(probes, backlogProbes(p.Profile.Work.Tasks), callProbes(p))
 	// Add every fault of the server that can be injected into a real server.
 	for _, effect := range fault.Effects() {
 		info := effect.Info()

@@ -199,12 +199,7 @@ func (g *group) strikeRequeue(victim *replica.Replica, o orphaning) {
 	g.orphanings = append(g.orphanings, o)
 	g.orphan.Store(new(wire.Shorten(o.task.ID)))
 	// Any replica may be the one that requeues the task, including the next process of the victim.
-	f := g.probe.Fault
-	for _, r := range g.Replicas() {
-		f.Target = r.Index()
-		end := g.Arm(f)
-		defer end()
-	}
+	defer g.armAll(g.probe.Fault)()
 	g.Restart(victim)
 	g.Until(limits.TaskTimeout(g.Params()), func() bool { return g.Fired() || g.tasksShow(o.recovered) })
 	g.orphan.Store(nil) // the requests of the other replicas must pass

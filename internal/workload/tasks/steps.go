@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -147,6 +148,9 @@ func (g *group) startFirst(n int) {
 		case works():
 		case r.Status().Failures >= exits:
 			g.Stop(g.Failure(r, "the program keeps failing before it has begun %d tasks"+replica.EnvironmentNote, n))
+		case g.Measures() && g.app.Timed:
+			g.Stop(g.Failure(r, "%d tasks have called the URL in "+subjects.WorkVariable+", and then none for a minute; "+
+				"submit tasks with --load, or give --work or --task for an unmodified program"+replica.EnvironmentNote, i))
 		case g.Measures():
 			g.Stop(g.Failure(r, "the program has begun %d tasks, and then none for a minute; "+
 				"check --task, or submit tasks with --load"+replica.EnvironmentNote, i))
@@ -241,11 +245,13 @@ const delayRepeats = 5
 // disturbTask injects the probe's fault, lets it last for as long as its effect and reaction
 // require, and ends it. It then restarts the victim, unless the probe says that the victim stays
 // down. A brief delay (script.Brief) needs no restart, and is injected several times; see delayRepeats.
-// The step Requeue is left to disturbRequeue. disturbTask returns the victim, or the last one if
-// there were several.
+// A fault that hits a task is left to disturbCall, and any other in the step Requeue to disturbRequeue.
+// disturbTask returns the victim, or the last one if there were several.
 func (g *group) disturbTask() (victim *replica.Replica) {
 	var end func()
 	switch {
+	case g.probe.Fault.Impact() == fault.HitsTask:
+		return g.disturbCall()
 	case g.probe.Point.Step == Requeue:
 		return g.disturbRequeue()
 	case g.probe.Reaction == script.Brief:
@@ -294,9 +300,7 @@ func (g *group) endure(victim *replica.Replica, end func()) {
 	case f.Impact() == fault.Kills:
 		end()
 		g.Wait(limits.TaskMargin(g.Params()))
-		// Like a supervisor, give the victim a grace period in which to exit, and then kill it.
-		g.Until(limits.StartupTime+m.Work.Tasks.Length.D(), func() bool { return !victim.Runs() })
-		g.Kill(victim)
+		g.awaitExit(victim)
 	case g.probe.Reaction == resets:
 		g.Inject(fault.Fault{Effect: fault.Disconnect, Target: victim.Index()}, nil)()
 		g.Wait(length)
@@ -319,6 +323,12 @@ func (g *group) endure(victim *replica.Replica, end func()) {
 	end()
 }
 
+// awaitExit gives r a grace period in which to exit, and then kills it, as a supervisor would.
+func (g *group) awaitExit(r *replica.Replica) {
+	g.Until(limits.StartupTime+g.probe.Profile.Work.Tasks.Length.D(), func() bool { return !r.Runs() })
+	g.Kill(r)
+}
+
 // delayNextAck briefly delays the next acknowledgment of any replica, and reports whether an
 // acknowledgment came in time to be delayed.
 //
@@ -327,18 +337,27 @@ func (g *group) endure(victim *replica.Replica, end func()) {
 // c0 looks before c1 has acknowledged the task. With short tasks, c0 might never look at such a
 // moment unless the acknowledgment is delayed.
 func (g *group) delayNextAck() bool {
-	f := probeAtRequest(fault.DelayRequest, g.probe.Point).Fault
 	m := g.probe.Profile.Work
 	g.SetFired(false)
-	for _, r := range g.Replicas() {
-		f.Target = r.Index()
-		end := g.Arm(f)
-		defer end()
-	}
+	defer g.armAll(probeAtRequest(fault.DelayRequest, g.probe.Point).Fault)()
 	if g.Until(timing.Beyond(m.Every.D()+m.Tasks.Length.D()), g.Fired) {
 		g.Driver().Sleep(timing.RaceDelay(g.lease))
 	}
 	return g.Fired()
+}
+
+// armAll arms the fault f at each replica, and returns a function that ends all those faults.
+func (g *group) armAll(f fault.Fault) (end func()) {
+	var ends []func()
+	for _, r := range g.Replicas() {
+		f.Target = r.Index()
+		ends = append(ends, g.Arm(f))
+	}
+	return func() {
+		for _, end := range ends {
+			end()
+		}
+	}
 }
 
 // strike chooses a victim, injects the probe's fault at the moment that the step calls for, and
@@ -435,7 +454,7 @@ func (g *group) drain() {
 // has died will never finish.
 func (g *group) awaited(l *worklog.TaskLog, p *history.Params, before time.Duration) []*worklog.Task {
 	return slices.DeleteFunc(l.Unfinished(p.Profile.Work.Tasks, before), func(t *worklog.Task) bool {
-		return t.Known < g.drained || p.Contract.Delivery == history.AtMostOnce && t.Abandoned()
+		return t.Known < g.drained || t.MayBeSkipped(p.Contract) || p.Contract.Delivery == history.AtMostOnce && t.Abandoned()
 	})
 }
 
@@ -503,7 +522,7 @@ func (g *group) awaitAcknowledgment(r *replica.Replica) {
 	}
 	g.Unlock()
 	left := g.Driver().Timer(timing.Beyond(limits.TaskTimeout(g.Params())))
-	for n := 0; repeated > 0 && g.Stopped() == nil && g.Driver().Err() == nil && g.lastAcknowledgment(r) < repeated; n++ {
+	for n := 0; repeated > 0 && g.Stopped() == nil && g.Driver().Err() == nil && g.lastAcknowledgment(r, "") < repeated; n++ {
 		if n > limits.LargestPool && left() <= 0 {
 			return
 		}

@@ -37,8 +37,16 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) > 4 && os.Args[1] == workerFlag {
-		worker(os.Args[2], os.Args[3], os.Args[4])
+	switch args := os.Args[1:]; {
+	case len(args) < 3:
+	case args[0] == workerFlag:
+		worker(args[1], args[2], args[3])
+	case args[0] == timedFlag:
+		timedWorker(args[1], args[2], args[3])
+	case args[0] == jobFlag:
+		timedJob(args[1], args[2])
+	case args[0] == callFlag:
+		callOnce(args[1], args[2], args[3])
 	}
 	os.Exit(m.Run())
 }
@@ -175,6 +183,7 @@ func startQueue(t *testing.T) string {
 		case op == "OTHERS":
 			lastWorker[queue] = id
 		case op == "ACK":
+			reply = map[bool]string{false: ":1", true: ":0"}[taken[queue+id].IsZero()]
 			hidden[queue+id] = time.Now().Add(time.Hour)
 			delete(taken, queue+id)
 		case op == "EXPIRED" && slices.ContainsFunc(queues[queue], expired):

@@ -95,15 +95,15 @@ func (g *group) completeHistory(r *executor.Result) error {
 	return nil
 }
 
-// lastAcknowledgment returns when a replica last acknowledged a task, as far as the requests so far show,
-// or 0.
-func (g *group) lastAcknowledgment(r *replica.Replica) (last time.Duration) {
+// lastAcknowledgment returns when a replica last acknowledged the task with the given ID, as far as the
+// requests so far show, or 0. The empty ID stands for any task.
+func (g *group) lastAcknowledgment(r *replica.Replica, id string) (last time.Duration) {
 	requests := g.Driver().Log(0)
 	g.Lock()
 	log := worklog.Tasks(g.tasks.events) // a copy, so that the replicas' lines need not wait for the rest
 	g.Unlock()
 	for _, e := range newTraffic(requests, log, g.Secrets()).acknowledgments(kindsIn(g.probe.Profile.Work.Tasks.AfterTask)) {
-		if e.Client == r.Index() && !e.NotApplied {
+		if e.Client == r.Index() && !e.NotApplied && (id == "" || e.Task == id) {
 			last = max(last, e.Time())
 		}
 	}

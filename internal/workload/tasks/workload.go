@@ -20,14 +20,13 @@ type Workload struct{ replica.Defaults }
 // Kind returns the kind of the runs of an application with tasks.
 func (Workload) Kind() history.Kind { return history.KindTasks }
 
-// Takes reports whether this workload can probe the subject. That is so for an application for which
-// the user has given --task.
+// Takes reports whether this workload can probe the subject. That is so for an application with tasks.
 func (Workload) Takes(subject subjects.Subject) bool {
-	return subject.Application != nil && subject.Application.Task != ""
+	return subject.Application != nil && subject.Application.HasTasks()
 }
 
-// NewPlayer returns a player that calls Play. If a replica prints a wrong ID, the player's error ends the
-// whole exploration, because no finding can be trusted if the lines cannot.
+// NewPlayer returns a player that calls Play. If a replica misreports a task, the player's error ends the
+// whole exploration, because no finding can be trusted if those reports cannot.
 func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 	return replica.NewPlayer(setting, func(
 		ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind,
