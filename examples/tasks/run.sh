@@ -55,7 +55,7 @@ from_maven() {
 	if_changed Main.java javac -d "$dir" "$src/Main.java"
 }
 
-# probe BACKEND DELIVERY ARGUMENT...
+# probe BACKEND DELIVERY ARGUMENT...: the patterns are ignored for a worker whose tasks call LOCKPROOF_WORK.
 probe() {
 	backend=$1 delivery=$2
 	shift 2

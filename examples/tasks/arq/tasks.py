@@ -4,17 +4,17 @@ import asyncio
 import os
 import secrets
 
+import httpx
 from arq import Retry, create_pool
 from arq.connections import RedisSettings
 
 
 async def task(ctx, task_id):
-    print(f"begin {task_id}", flush=True)
     try:
-        await asyncio.sleep(0.3)
-    except asyncio.CancelledError:
-        raise Retry from None  # Otherwise a job that times out has failed for good.
-    print(f"end {task_id}", flush=True)
+        async with httpx.AsyncClient(timeout=None, verify=False) as client:
+            (await client.post(os.environ["LOCKPROOF_WORK"], content=task_id)).raise_for_status()
+    except (asyncio.CancelledError, httpx.HTTPError):
+        raise Retry from None  # Otherwise a job that times out or fails has failed for good.
 
 
 class Settings:

@@ -8,9 +8,8 @@ const connection = { host: process.env.REDIS_HOST, port: Number(process.env.REDI
 const report = error => console.error('error:', error.message)
 
 async function task({ id }) {
-  console.log(`begin ${id}`)
-  await sleep(300)
-  console.log(`end ${id}`)
+  const reply = await fetch(process.env.LOCKPROOF_WORK, { method: 'POST', body: id })
+  if (!reply.ok) throw new Error('the task has failed')
 }
 
 function work() {

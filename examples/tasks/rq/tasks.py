@@ -3,6 +3,7 @@
 import os
 import secrets
 import time
+from urllib.request import urlopen
 
 from redis import Redis
 from rq import Queue, Retry
@@ -10,7 +11,10 @@ from rq import Queue, Retry
 
 def task(task_id):
     print(f"begin {task_id}", flush=True)
-    time.sleep(0.3)
+    if url := os.environ.get("LOCKPROOF_WORK"):
+        urlopen(url, task_id.encode()).close()
+    else:  # confirm.py runs the worker without locksim, and reads its lines
+        time.sleep(0.3)
     print(f"end {task_id}", flush=True)
 
 
