@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -121,7 +122,7 @@ func TestEachProgramHasATwin(t *testing.T) {
 }
 
 func TestPublicProgramsAreDescribed(t *testing.T) {
-	for _, folder := range append(folders(t, publicPrograms), folders(t, reportedBugs)...) {
+	for _, folder := range slices.Concat(folders(t, publicPrograms), folders(t, reportedBugs), folders(t, longJobBugs)) {
 		p, err := read(folder)
 		must(t, err)
 		for kind, judgment := range p.Judged {

@@ -33,6 +33,7 @@ const (
 	ownPrograms    = "testdata"
 	publicPrograms = "testdata/public"
 	reportedBugs   = "testdata/reports"
+	longJobBugs    = "testdata/long-jobs"
 )
 
 // A treatment says how a program is probed.
@@ -70,8 +71,12 @@ func TestPublic(t *testing.T) {
 }
 
 // A reported bug that has been shown within four minutes must still be. The others only have their findings logged.
-func TestReported(t *testing.T) {
-	probeEach(t, reportedBugs, treatment{limit: 4 * time.Minute}, func(t *testing.T, p program, r result) {
+func TestReported(t *testing.T) { probeReports(t, reportedBugs) }
+
+func TestLongJobs(t *testing.T) { probeReports(t, longJobBugs) }
+
+func probeReports(t *testing.T, dir string) {
+	probeEach(t, dir, treatment{limit: 4 * time.Minute}, func(t *testing.T, p program, r result) {
 		if p.Shown == "" {
 			t.Skip("no run has shown the reported bug yet")
 		}
