@@ -95,7 +95,7 @@ func (g *group) serveCall(w http.ResponseWriter, q *http.Request) {
 	c.ended.Store(true)
 	g.Driver().Notify()
 	if outcome == history.Fail {
-		http.Error(w, "this task fails on purpose", http.StatusInternalServerError)
+		w.WriteHeader(http.StatusInternalServerError)
 	}
 }
 
