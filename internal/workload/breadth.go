@@ -32,8 +32,8 @@ var commonEffects = []fault.Effect{
 	fault.Partition, fault.Disconnect, fault.StoreDown, fault.StoreRestart,
 }
 
-// plainReactions add no second fault to a probe, and do not prolong its first.
-var plainReactions = []script.Reaction{script.Stays, script.Brief, script.CutsIn}
+// plainReactions add no second fault to a probe, and do not prolong its first unless the user has asked for that.
+var plainReactions = []script.Reaction{script.Stays, script.Brief, script.CutsIn, script.Declared}
 
 // Rank returns the place of p among the probes of an application; a lower rank runs sooner. It must be
 // called once for each probe, in the order of the plan.

@@ -57,6 +57,8 @@ const (
 	// Long means that the clients only wait until the victim's lease has expired. Only then does
 	// the contender begin to acquire the lock.
 	Long Reaction = "long"
+	// Declared means that a slow task takes just as long as the user has declared. No library has such a probe.
+	Declared Reaction = "declared"
 )
 
 // Valid reports whether r is one of the reactions.

@@ -92,7 +92,8 @@ func (Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 			workload.ProbeName(p.Point, fault.Crash, script.Stays), workload.ProbeName(p.Point, fault.Crash, p.Reaction))
 	}
 	if p.Fault.Effect == fault.SlowTask && p.Reaction == replica.Terminated {
-		o.Parts = append(o.Parts, workload.ProbeName(p.Point, fault.Terminate, script.Stays))
+		o.Parts = append(o.Parts,
+			workload.ProbeName(p.Point, fault.Terminate, script.Stays), workload.ProbeName(p.Point, fault.SlowTask, script.Declared))
 	}
 	for _, f := range workload.OtherFaults(r, s) {
 		switch f.Effect {

@@ -135,10 +135,15 @@ func (e *planner) noteSlowTask() {
 		}
 		return new(executor.Result)
 	}
-	if fate := fateOfSlowTask(result(script.Stays)); fate != "" {
+	declared := result(script.Declared)
+	told := result(script.Stays)
+	if workload.Accuses(declared) { // the other may have passed by luck
+		told = declared
+	}
+	if fate := fateOfSlowTask(told); fate != "" {
 		e.Note("a slow task " + fate)
 	}
-	if _, run := lastSlowRun(worklog.Tasks(result(asDeclared).History)); run != nil && run.Stopped > 0 {
+	if _, run := lastSlowRun(worklog.Tasks(declared.History)); run != nil && run.Stopped > 0 {
 		e.NoteNotTested("a task that takes as long as --longest-task", "its replica hung up after "+humanize.Duration(run.Stopped-run.From))
 	}
 	races := slices.DeleteFunc(slices.Clone(e.Plan()), func(x workload.Planned) bool { return !isSlowRace(new(x.Probe())) || !x.Ran() })

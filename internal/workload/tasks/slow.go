@@ -20,9 +20,6 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// In a probe with the reaction asDeclared, the slow task takes just as long as the user has declared.
-const asDeclared script.Reaction = "declared"
-
 // callProbes returns the probes whose fault hits a task. There are none unless the tasks are timed.
 func callProbes(p history.Params) (probes []script.Probe) {
 	m := p.Profile.Work.Tasks
@@ -36,7 +33,7 @@ func callProbes(p history.Params) (probes []script.Probe) {
 	add(script.Point{Step: Work}, fault.TaskError, script.Stays)
 	add(script.Point{Step: Work}, fault.SlowTask, replica.Terminated)
 	if p.Contract.LongestTask > 0 {
-		add(script.Point{Step: Work}, fault.SlowTask, asDeclared)
+		add(script.Point{Step: Work}, fault.SlowTask, script.Declared)
 	}
 	for i, kind := range Requests(m, Requeue) {
 		// A request that finds the task is recognized only after it has taken effect. To end the task then is
@@ -67,7 +64,7 @@ func (g *group) disturbCall() *replica.Replica {
 		g.endWhileRequeued(c)
 	case g.probe.Reaction == replica.Terminated:
 		g.terminateDuring(c)
-	case g.probe.Reaction == asDeclared:
+	case g.probe.Reaction == script.Declared:
 		g.prolong(c, g.app.LongestTask.D()-limits.StepSlack) // the answer, too, must come within that time
 	default:
 		g.prolong(c, g.slowLength())
