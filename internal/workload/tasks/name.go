@@ -37,11 +37,11 @@ const (
 // taskFault returns the fault that is blamed for a symptom of the probe p. That is normally the
 // probe's fault.
 //
-// In a probe with the reaction replica.Terminated, the fault may only delay a reply, so that the script
+// In a probe with the reaction replica.Terminated, the fault only delays a reply, so that the script
 // can send SIGTERM while the victim waits for that reply. The signal is then blamed, and not the
-// delay.
+// delay. A slow task is a cause of its own.
 func taskFault(p *script.Probe) fault.Fault {
-	if p.Reaction == replica.Terminated && p.Fault.Effect == fault.DelayReply {
+	if p.Reaction == replica.Terminated && p.Fault.Effect != fault.SlowTask {
 		return fault.Fault{Effect: fault.Terminate}
 	}
 	return p.Fault
