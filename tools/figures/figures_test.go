@@ -2,7 +2,9 @@ package figures_test
 
 import (
 	"flag"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -25,12 +27,19 @@ func read(t *testing.T, name string) string {
 // words returns text with one space between its words.
 func words(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// comparison matches the table of locksim run with several backends.
-var comparison = regexp.MustCompile(`(?m)^ +acquire +failover\nstore .*\n(?:\w.*\n)+`)
+// headlineRow matches a row of the table of locksim run with several backends, and readmeRows the rows of the README's copy.
+var (
+	headlineRow = regexp.MustCompile(`(?m)^(\w+) +(clock skew|partitions|latency) +(.*)$`)
+	readmeRows  = regexp.MustCompile(`(?m)(?:^\|.*results/headline\.md#.*\n)+`)
+)
 
 func TestREADMEHasTheHeadlineTable(t *testing.T) {
 	readme := read(t, "README.md")
-	got, want := comparison.FindString(readme), comparison.FindString(read(t, "results/headline.md"))
+	got, want := readmeRows.FindString(readme), ""
+	for _, m := range headlineRow.FindAllStringSubmatch(read(t, "results/headline.md"), -1) {
+		anchor := strings.ReplaceAll(m[1]+" "+m[2], " ", "-")
+		want += fmt.Sprintf("|%s|[%s](results/headline.md#%s)|%s|\n", m[1], m[2], anchor, strings.Join(strings.Fields(m[3]), "|"))
+	}
 	switch {
 	case got == "" || want == "":
 		t.Fatal("the README or results/headline.md has no table")
@@ -40,6 +49,31 @@ func TestREADMEHasTheHeadlineTable(t *testing.T) {
 		}
 	case got != want:
 		t.Errorf("the README has\n%s\nbut the result is\n%s\ngo test ./tools/figures -update copies it", got, want)
+	}
+}
+
+func TestHeadlineFollowsFromItsSamples(t *testing.T) {
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("there is no python3")
+	}
+	recompute := func(text string) ([]byte, error) {
+		page := filepath.Join(t.TempDir(), "page")
+		if err := os.WriteFile(page, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return exec.CommandContext(t.Context(), "python3", root+"/results/recompute.py", page, root+"/results/headline").CombinedOutput()
+	}
+	page := read(t, "results/headline.md")
+	if out, err := recompute(page); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+	// The script must notice a change in any one figure.
+	row := headlineRow.FindString(page)
+	for _, at := range regexp.MustCompile(` \d`).FindAllStringIndex(row, -1) {
+		changed := row[:at[0]] + " 1" + row[at[0]+1:]
+		if out, err := recompute(strings.Replace(page, row, changed, 1)); err == nil || !strings.Contains(string(out), "is printed as") {
+			t.Errorf("%q: %v\n%s", changed, err, out)
+		}
 	}
 }
 

@@ -107,12 +107,12 @@ terminate, which sends SIGTERM.`,
 	f.registerLease(fl)
 	faults.register(fl, bench.Conditions()...)
 	f.application.Register(fl)
-	listVar(fl, &c.Failures, word[fault.Effect], "failures", "failures to measure (default crash,partition)")
-	fl.IntVar(&c.Samples, "samples", bench.DefaultSamples,
-		fmt.Sprintf("failovers to time per row; %d for an application", bench.DefaultApplicationSamples))
+	listVar(fl, &c.Failures, parseFailure, "failures", "failures to measure (default crash,partition)")
+	fl.IntVar(&c.Samples, "samples", bench.DefaultFailures,
+		fmt.Sprintf("failures to time per row; %d for an application", bench.DefaultApplicationSamples))
 	fl.DurationVar(&c.Duration, "duration", 0,
-		fmt.Sprintf("time limit per row, even if samples are missing (default %d ttl)", bench.DefaultFailoverTTLs))
-	fl.IntVar(&c.Parallel, "parallel", 0, "number of locks that a holder has when it fails (default depends on the server's speed)")
+		fmt.Sprintf("time limit per row, even if samples are missing; the failure none lasts this long (default %d ttl)", bench.DefaultWatchTTLs))
+	fl.IntVar(&c.Parallel, "parallel", 0, fmt.Sprintf("number of holders that are measured side by side (default %d)", bench.DefaultParallel))
 	return cmd
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/stats"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
@@ -66,6 +67,8 @@ type AcquireConfig struct {
 	// DefaultAcquireDuration. Under a recurring partition, a cell may last longer, so that it
 	// covers the time from one partition to the next.
 	Duration time.Duration
+	// Cost counts all requests for each grant, and the round trips, as [Peers] does.
+	Cost bool
 }
 
 // Defaults and limits of AcquireConfig.
@@ -223,6 +226,9 @@ func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 	b := newBenchmark(result.Acquire, c.Target)
 	err := b.forEachRow(ctx, c, func(r row, measure func(*tally) error) error {
 		var t tally
+		if c.Cost {
+			t.cost = new(cost)
+		}
 		err := measure(&t)
 		b.addCell(&t, r.distribution(), err != nil, slices.Concat(c.labels(r), leaseLabels(c.Target))...)
 		return err
@@ -421,7 +427,7 @@ func (a *acquirer) countRequests(turns []turn, t *tally) {
 		requests := slices.DeleteFunc(a.Requests(x.client, from), func(r wire.Request) bool { return r.Sent > times.Granted })
 		counts = append(counts, float64(len(requests)))
 	}
-	if n := result.Median(counts); n > 0 {
+	if n := stats.Median(counts); n > 0 {
 		t.metrics = append(t.metrics, result.Metric{Name: result.RequestsName, Unit: "requests", Value: n, Better: result.LowerIsBetter})
 	}
 }

@@ -68,7 +68,7 @@ func TestPeersSaysWhoIsFaster(t *testing.T) {
 	r := must(t)(bench.Peers(t.Context(), bench.PeersConfig{
 		Target: simulated(builtIn(t, "dynamolock")), Peers: []subjects.Subject{builtIn(t, "reference"), grantAll(t)},
 	}))
-	wantText(t, r.Answer, "Against dynamolock, reference is faster in hand-off and burst")
+	wantText(t, r.Answer, "Against dynamolock, reference is faster in hand-off, burst and failover")
 	if !r.Failed || !strings.HasPrefix(r.Answer, "grant-all had two holders at once in hand-off, burst and failover") {
 		t.Errorf("failed %v: %s", r.Failed, r.Answer)
 	}

@@ -48,7 +48,21 @@ type batch struct {
 // wait for one call. newBatch returns when the holder has all the locks and the waiter's acquires
 // have been started. The caller must call the batch's end method, even after an error.
 func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, error) {
-	b := &batch{
+	b := s.emptyBatch(holder, n, limit)
+	// Divide the renewal interval into n slots, and acquire lock i at a random time in slot i.
+	slot := s.RenewEvery / time.Duration(n)
+	s.runConcurrently(n, func(i int) {
+		s.Sleep(time.Duration(i)*slot + s.Random(slot))
+		// The waiter's delay keeps its polls out of step with the holder's renewals. It is at most the length
+		// of the later slots, so that the whole batch takes at most one renewal interval to set up.
+		b.start(i, waiter, min(s.PollEvery, time.Duration(n-1-i)*slot))
+	})
+	return b, b.startError()
+}
+
+// emptyBatch returns a batch of n locks, each of which must still be started.
+func (s *session) emptyBatch(holder, n int, limit time.Duration) *batch {
+	return &batch{
 		session: s,
 		holder:  holder,
 		limit:   limit,
@@ -56,25 +70,24 @@ func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, 
 		held:    make([]*executor.Acquisition, n),
 		awaited: make([]*executor.Acquisition, n),
 	}
-	// Divide the renewal interval into n slots, and acquire lock i at a random time in slot i.
-	slot := s.RenewEvery / time.Duration(n)
-	s.runConcurrently(n, func(i int) {
-		s.Sleep(time.Duration(i)*slot + s.Random(slot))
-		b.locks[i] = s.NewLock()
-		b.held[i] = s.Acquire(holder, b.locks[i])
-		if b.held[i].Wait(limit) {
-			// The waiter asks after a random delay, so that its polls are not synchronized with the
-			// holder's renewals. The delay is at most one poll interval. It is also at most the length of
-			// the slots after slot i, so that it does not make the whole batch take longer than one
-			// renewal interval to set up.
-			s.Sleep(s.Random(min(s.PollEvery, time.Duration(n-1-i)*slot)))
-			b.awaited[i] = s.Acquire(waiter, b.locks[i])
-		}
-	})
-	if i := slices.Index(b.awaited, nil); i >= 0 && s.Err() == nil {
-		return b, notGranted(b.held[i], limit)
+}
+
+// start makes the holder acquire lock i. The waiter asks for it a random time later, at most maxDelay.
+func (b *batch) start(i, waiter int, maxDelay time.Duration) {
+	b.locks[i] = b.NewLock()
+	b.held[i] = b.Acquire(b.holder, b.locks[i])
+	if b.held[i].Wait(b.limit) {
+		b.Sleep(b.Random(maxDelay))
+		b.awaited[i] = b.Acquire(waiter, b.locks[i])
 	}
-	return b, s.Err()
+}
+
+// startError returns an error if the holder was not granted one of the locks, or the run has ended.
+func (b *batch) startError() error {
+	if i := slices.Index(b.awaited, nil); i >= 0 && b.Err() == nil {
+		return notGranted(b.held[i], b.limit)
+	}
+	return b.Err()
 }
 
 // settle waits until the holder has renewed every lock, and the waiter has had time to see the

@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/stats"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -26,7 +27,7 @@ import (
 // failover takes about one ttl. Two seconds is the shortest lease that etcd grants by default.
 const DefaultTTL = 2 * time.Second
 
-// DefaultSamples is the default number of samples in a cell. It is enough for a 99th percentile. A
+// DefaultSamples is the default number of acquires in a cell. It is enough for a 99th percentile. A
 // [result.Distribution] reports a percentile only if it can give it a confidence interval, and for
 // the 99th that takes 368 samples.
 const DefaultSamples = 400
@@ -248,7 +249,7 @@ func (s *session) cycleTime(n int) (time.Duration, error) {
 		}
 		took = append(took, max(times.Granted, times.Released)-times.Asked)
 	}
-	return max(time.Microsecond, time.Duration(result.Median(took))), nil
+	return max(time.Microsecond, time.Duration(stats.Median(took))), nil
 }
 
 // runConcurrently calls f(0) to f(n-1) concurrently, and waits until all calls have returned.

@@ -1,12 +1,13 @@
 package bench
 
-// This file counts what a lock costs its server, for Peers. The counts come from the log of
+// This file counts what a lock costs its server. The counts come from the log of
 // requests, which is kept for every lock and read only when nothing is being timed.
 
 import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/stats"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
@@ -101,14 +102,14 @@ func roundTrips(requests []wire.Request, granted time.Duration) (n int) {
 	return n
 }
 
-// metrics returns the figures that are known.
+// metrics returns the figures that are known, which are none if c is nil.
 func (c *cost) metrics() (metrics []result.Metric) {
-	if c.unknown {
+	if c == nil || c.unknown {
 		return nil
 	}
 	if len(c.roundTrips) > 0 {
 		metrics = append(metrics, result.Metric{Name: result.RoundTripsName, Unit: "round trips",
-			Value: result.Median(c.roundTrips), Better: result.LowerIsBetter})
+			Value: stats.Median(c.roundTrips), Better: result.LowerIsBetter})
 	}
 	if c.grants > 0 {
 		metrics = append(metrics, result.Metric{Name: result.RequestsPerGrantName, Unit: "requests",

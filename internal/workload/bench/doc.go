@@ -23,8 +23,9 @@
 //     parameters, which are called its labels. A tally collects the samples for a cell (tally.go).
 //   - A case is a situation in which an acquire is timed, such as a hand-off; see [Case].
 //   - The answer is the sentence or two that sum up a result.
-//   - A batch is a set of locks that are tested together, so that one fault gives a sample for each
-//     lock (batch.go). One client, the holder, holds them all. Another, the waiter, waits for them.
+//   - A batch is a set of locks that are tested together, so that one fault hits each at another
+//     point of its lease (batch.go). One client, the holder, holds them all. Another, the waiter, waits
+//     for them. In Failover, a batch has one lock.
 //   - A holder survives an outage if it still has its locks afterwards.
 //   - A setting is a ttl together with a renewal interval.
 //   - The needs are the limits that the user of Tune sets: the longest acceptable failover, and the

@@ -1,8 +1,9 @@
 package bench
 
-// This file has the Failover benchmark for a lock library. One client holds a batch of locks (see
-// batch.go) and another client waits for them. The holder is made to fail, and the time until the
-// waiter gets each lock is one sample. Applications are measured in application.go.
+// This file has the Failover benchmark for a lock library. Clients work in pairs: one holds a lock, and the
+// other waits for it. The holder is made to fail, and the time until the waiter gets the lock is one sample.
+// A holder has only that one lock, because the failovers of its other locks would be no independent samples.
+// Applications are measured in application.go.
 
 import (
 	"cmp"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/stats"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -31,8 +33,7 @@ func Failures() []fault.Effect {
 	}
 }
 
-// The indexes of the two clients of Failover. The holder fails, and the waiter takes over its
-// locks.
+// The indexes of the first pair of clients. The holder fails, and the waiter takes over its lock.
 const holder, waiter = 0, 1
 
 // FailoverConfig configures Failover. Only Target is required.
@@ -44,32 +45,29 @@ type FailoverConfig struct {
 	// Faults lists sets of background faults, such as latency; see [Conditions]. Each failure is
 	// measured once under each set. The default is one measurement without background faults.
 	Faults []fault.Plan
-	// Samples is the number of failovers to time for each cell. Zero means DefaultSamples, or
-	// DefaultApplicationSamples for an application.
+	// Samples is the number of failures for each cell, each of which gives one sample. Zero means
+	// DefaultFailures, or DefaultApplicationSamples for an application.
 	Samples int
-	// Duration is the time after which a cell begins no further batch, even if it has fewer
-	// samples. Zero means DefaultFailoverTTLs times the ttl. Under a recurring partition, a cell
-	// may go on for longer, because it needs PartitionPeriod batches.
+	// Duration, if set, is the time after which a cell begins no further failure, even if it has fewer
+	// samples. For NoFailure it is how long the holders are watched, by default DefaultWatchTTLs times the ttl.
 	Duration time.Duration
-	// Parallel is the number of locks that the holder has when it fails. Each lock gives one
-	// sample. Zero means a number that suits the speed of the server.
+	// Parallel is the number of pairs of clients that are measured side by side. Zero means DefaultParallel.
 	Parallel int
 }
 
-// DefaultFailoverTTLs is the default of FailoverConfig.Duration, in multiples of the ttl. It is
-// chosen so that there is time to take DefaultSamples samples. That takes eight batches of
-// maxParallel locks, and a batch takes two to three ttls.
-const DefaultFailoverTTLs = 24
-
-// minParallel and maxParallel bound the default of FailoverConfig.Parallel, the number of locks in
-// a batch. The maximum spreads the default number of samples over at least eight batches. One large
-// batch would not do, because some libraries renew all their locks at once. All leases of the batch
-// would then expire together, and give nearly the same sample.
-const minParallel, maxParallel = 5, DefaultSamples / 8
+// Defaults of FailoverConfig.
+const (
+	// DefaultFailures is enough for a 90th percentile, which needs 36 samples.
+	DefaultFailures = 40
+	// DefaultParallel is small because each client may be a process, and every holder is started again after
+	// its failure.
+	DefaultParallel  = 8
+	DefaultWatchTTLs = 24
+)
 
 // Validate checks c without starting a server.
 func (c FailoverConfig) Validate() error {
-	const limit = 1000
+	const limit = maxClients / 2
 	if c.Subject.Application != nil {
 		return c.validateApplication()
 	}
@@ -126,18 +124,21 @@ func failoverAnswer(cells []result.Cell) string {
 // background faults. The labels callback returns the labels of the cell for such a combination.
 func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(fault.Effect, fault.Plan) []result.Label) error {
 	all := conditions(c.Faults).orNone()
-	return b.run(ctx, c.Target, 2, all.skewed(2), func(s *session) error {
+	c.Samples = cmp.Or(c.Samples, DefaultFailures)
+	c.Parallel = cmp.Or(c.Parallel, min(DefaultParallel, c.Samples))
+	return b.run(ctx, c.Target, 2*c.Parallel, all.skewed(2*c.Parallel), func(s *session) error {
 		var calibration tally
 		f, err := newFailer(s, c, &calibration)
 		if err != nil {
 			return err
 		}
 		if !f.renews && b.Kind == result.Failover {
-			b.Notef("The lock is not renewed, so its holders fail within %s of acquiring it.", humanize.Duration(s.RenewEvery))
+			b.Notef("The lock is not renewed, so its holders fail within %s of acquiring it.",
+				humanize.Duration(s.PollEvery+s.RenewEvery))
 		}
 		for i, failure := range f.c.Failures {
 			for j, faults := range all {
-				c.progress(rowStep(i*len(all)+j, len(f.c.Failures)*len(all), cellName(labels(failure, faults)), all.rowLimit(f.c.Duration)))
+				f.row = rowStep(i*len(all)+j, len(f.c.Failures)*len(all), cellName(labels(failure, faults)), all.rowLimit(c.Duration))
 				// calibration has the overlaps that newFailer saw while it found out whether the lock renews
 				// its leases. They belong to no cell, but must not go unreported, so the first cell counts
 				// them.
@@ -176,7 +177,7 @@ func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure fault.Effect, f
 		size(faults, fault.Latency)+size(faults, fault.Jitter) > s.TTL/20 {
 		return
 	}
-	median := time.Duration(result.Median(t.samples))
+	median := time.Duration(stats.Median(t.samples))
 	// A fast failover is suspicious only after a partition, and not after a crash. A crash closes the
 	// holder's connection, and some servers rightly free the holder's locks as soon as that happens.
 	tooFast := len(t.samples) > 0 && median < s.TTL/3 && failure == fault.Partition
@@ -194,9 +195,11 @@ type failer struct {
 	c FailoverConfig
 	// renews reports whether the lock renews its leases.
 	renews bool
+	// row describes the cell that is being measured.
+	row Step
 }
 
-// newFailer checks that the faults and failures of c can be injected, fills in the defaults of c,
+// newFailer checks that the faults and failures of c can be injected, fills in the default failures,
 // and finds out whether the lock renews its leases. Any overlap of two holders that it sees is
 // recorded in t.
 func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
@@ -214,31 +217,12 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 			return nil, err
 		}
 	}
-	parallel, err := s.batchSize(maxParallel)
-	if err != nil {
-		return nil, err
-	}
-	c.Samples = cmp.Or(c.Samples, DefaultSamples)
-	c.Duration = cmp.Or(c.Duration, DefaultFailoverTTLs*s.TTL)
-	c.Parallel = cmp.Or(c.Parallel, parallel)
 	f := &failer{session: s, c: c}
+	var err error
 	if f.renews, err = s.renewsLeases(t); err == nil && !f.renews && slices.Contains(c.Failures, NoFailure) {
 		err = errors.New("the lock is not renewed, so it has no false failovers to count")
 	}
 	return f, err
-}
-
-// batchSize returns how many locks a batch can have without overloading the server. The result is
-// at least minParallel and at most "limit".
-func (s *session) batchSize(limit int) (int, error) {
-	cycle, err := s.cycleTime(2 * warmUpCycles)
-	if err != nil {
-		return 0, err
-	}
-	// cycle is the time of one acquire and release. Estimate that the holder and the
-	// waiter of one lock cost the server 2*cycle in every renewal interval. Return how many such
-	// locks fit into that interval.
-	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
 }
 
 // canInject returns an error if the failure f cannot be injected with this subject and backend. It
@@ -251,92 +235,99 @@ func (s *session) canInject(f fault.Effect) error {
 	return s.supported(fault.Fault{Effect: f, Target: holder})
 }
 
-// measure takes the samples of one cell, and adds them to t. It sets up a batch of locks and makes
-// the holder fail. It repeats that until there are enough samples, the time is up, or a lock is not
-// taken over in time. For NoFailure it calls the watch method instead.
-//
-// The faults parameter has the background faults. If one of them is a partition, it recurs in a
-// cycle. For example, a partition of 1s cuts a client off for the first second of every five; see
-// PartitionPeriod. A failover may then depend on where in the waiter's cycle the holder fails,
-// because a waiter that is cut off cannot take a lock over. So the batches cover the cycle evenly.
-// In the example, the first batch's holder fails 0s to 1s into the waiter's cycle, the next
-// batch's holder 1s to 2s into it, and so on. For that purpose, the waiter's cycle is started anew
-// for each batch, just before the failure.
+// measure takes the samples of one cell under the given background faults, and adds them to t. It goes on
+// until there are enough samples, the time is up, or a lock is not taken over in time.
 func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) error {
-	// Start the background faults. The holder gets all of them now. The waiter gets only "steady",
-	// the faults other than partitions, because the loop below starts the waiter's partitions.
+	// The waiters' partitions are started for each failure; see failAtRandom.
 	steady, _ := split(faults)
-	partition := size(faults, fault.Partition)
-	for client, p := range []fault.Plan{holder: faults, waiter: steady} {
-		end, err := f.disturb(p, client)
+	for client := range f.clients {
+		end, err := f.disturb([]fault.Plan{holder: faults, waiter: steady}[client%2], client)
 		if err != nil {
 			return err
 		}
 		defer end()
 	}
+	partition := size(faults, fault.Partition)
 	limit := f.callLimit() + 2*partition + size(faults, fault.ClockOffset).Abs()
 	if failure == NoFailure {
-		return f.watch(max(f.c.Duration, PartitionPeriod*partition), limit, t)
+		return f.watch(max(cmp.Or(f.c.Duration, DefaultWatchTTLs*f.TTL), PartitionPeriod*partition), limit, t)
 	}
-	w := f.newWindow(f.c.Samples, f.c.Duration, steady)
-	minBatches := 1
-	if partition > 0 {
-		minBatches = PartitionPeriod // enough to cover the waiter's cycle of partitions once
+	pairs := f.c.Parallel
+	if failure.Info().OnStore() {
+		pairs = 1 // all pairs would have the same failure
 	}
-	// batches is the number of batches that are expected to be needed for all samples.
-	batches := (f.c.Samples + f.c.Parallel - 1) / f.c.Parallel
-	// lost counts the locks that the holder lost before it was made to fail.
-	lost := 0
-	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
-		n := f.c.Parallel
-		// Shrink the last batch to the samples that are still needed, but not below minParallel. Under
-		// a recurring partition, keep all batches equal: each covers another stretch of the waiter's
-		// cycle, and a smaller batch would give its stretch too few samples.
-		if partition == 0 {
-			n = min(n, max(f.c.Samples-t.count(), minParallel))
-		}
-		b, err := f.newBatch(holder, waiter, n, limit)
-		if err == nil {
-			if f.renews {
-				// Make the holder fail at a different point of the renewal interval in each batch. If the
-				// library renews all its locks at once, the locks of one batch sample only one such point.
-				slot := f.RenewEvery / time.Duration(batches)
-				b.settle()
-				f.Sleep(time.Duration(i%batches)*slot + f.Random(slot))
-			}
-			stop := func() error { return nil }
-			if partition > 0 {
-				// Start the waiter's cycle of partitions partway through, at the point at which the holder
-				// is to fail. That point is about one partition's length later with each batch.
-				cut := fault.Fault{Effect: fault.Partition, Target: waiter, Duration: partition}
-				stop = f.flap(cut, time.Duration(i%PartitionPeriod)*partition+f.Random(partition))
-			}
-			n, err = b.fail(failure, t)
-			_ = stop()
-			lost += n
-		}
-		_, endErr := b.end(t)
-		if err := cmp.Or(f.Err(), err, endErr); err != nil {
+	began := f.Now()
+	inTime := func() bool { return f.c.Duration == 0 || f.Now()-began < f.c.Duration }
+	// A holder that has lost its lock before its failure gives no sample. Some locks always do.
+	var lost atomic.Int64
+	for t.stuck == 0 && t.count() < f.c.Samples && lost.Load() < int64(f.c.Samples) && inTime() {
+		f.showProgress(t.count())
+		err := f.runPairs(min(pairs, f.c.Samples-t.count()), limit, t, func(b *batch, waiter int) error {
+			n, err := f.failAtRandom(b, waiter, failure, partition, t)
+			lost.Add(int64(n))
+			return err
+		})
+		if err != nil {
 			return err
 		}
-		if lost > 0 {
-			t.remark = fmt.Sprintf("%d lost before failing", lost)
-		}
-		if t.count() == 0 && i >= minBatches {
-			break // the holder always loses its locks before it fails, so there is nothing to time
+		if lost.Load() > 0 {
+			t.remark = fmt.Sprintf("%d lost before failing", lost.Load())
 		}
 	}
 	return nil
+}
+
+// showProgress reports that the current cell has that many samples.
+func (f *failer) showProgress(samples int) {
+	step := f.row
+	step.Done = step.Done*f.c.Samples + samples
+	step.Total *= f.c.Samples
+	if samples > 0 {
+		step.Limit = 0 // part of it has been used
+	}
+	f.c.progress(step)
+}
+
+// runPairs gives each of the first n pairs a new lock, and then calls try with the pair's batch and the index of
+// its waiter. The pairs run side by side. The argument limit is how long to wait for one call of a client.
+func (f *failer) runPairs(n int, limit time.Duration, t *tally, try func(b *batch, waiter int) error) error {
+	trials := make([]trial, n)
+	for i := range trials {
+		trials[i] = trial{t, func() (*batch, error) {
+			// Without the delay, the waiter's polls would be in step with the holder's renewals.
+			b := f.emptyBatch(2*i+holder, 1, limit)
+			b.start(0, 2*i+waiter, f.PollEvery)
+			if err := b.startError(); err != nil {
+				return b, err
+			}
+			return b, try(b, 2*i+waiter)
+		}}
+	}
+	return f.runTrials(trials, t)
+}
+
+// failAtRandom is like batch.fail, at a random moment between two renewals. If the waiter has recurring
+// partitions of the given length, the failure also comes at a random point of their cycle, because a waiter that
+// is cut off cannot take over.
+func (f *failer) failAtRandom(b *batch, waiter int, failure fault.Effect, partition time.Duration, t *tally) (lost int, err error) {
+	if f.renews {
+		b.settle()
+	}
+	f.Sleep(f.Random(f.RenewEvery))
+	if partition > 0 {
+		stop := f.flap(fault.Fault{Effect: fault.Partition, Target: waiter, Duration: partition}, f.Random(PartitionPeriod*partition))
+		defer func() { _ = stop() }()
+	}
+	return b.fail(failure, t)
 }
 
 // fail injects the failure, and adds to t the time until the waiter takes over each lock. It
 // returns the number of locks that the holder had already lost before the failure. Those locks give
 // no sample.
 func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
-	defer b.startStopwatch(t)()
 	kept := b.kept()
 	var began atomic.Int64
-	f := fault.Fault{Effect: failure, Target: holder}
+	f := fault.Fault{Effect: failure, Target: b.holder}
 	if failure.Info().OnStore() {
 		f.Target = fault.Store
 	}
@@ -402,41 +393,39 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 	return int(notKept.Load()), err
 }
 
-// watch measures the cell of NoFailure. It lets a healthy holder keep a batch of locks for the time
-// "span". It then adds a metric to t: the number of lost locks per hour of holding, with a
-// confidence interval. "limit" is the time limit for one call of a client.
+// watch measures the cell of NoFailure. It lets each healthy holder keep its lock for the time span. It then adds
+// a metric to t: the number of lost locks per hour of holding, with a confidence interval. The argument limit is
+// how long to wait for one call of a client.
 func (f *failer) watch(span, limit time.Duration, t *tally) error {
-	b, err := f.newBatch(holder, waiter, f.c.Parallel, limit)
-	if err == nil {
+	f.showProgress(0)
+	var lost int64
+	var held, watched time.Duration
+	err := f.runPairs(f.c.Parallel, limit, t, func(b *batch, _ int) error {
 		began := f.Now()
-		end := f.startStopwatch(t)
 		b.harmed = true
 		f.Sleep(span)
-		end()
-
-		// Count the lost locks, and add up for how long each lock was held.
-		var lost int64
-		var held time.Duration
-		for i, kept := range b.kept() {
-			until := f.Now()
-			// A lock is lost if the waiter got it, or if the holder says that it no longer has it. If the
-			// run has been stopped (f.Err is not nil), the holder cannot answer, and "kept" may be false
-			// for a lock that it still has. Then only the waiter's grant counts.
-			if b.awaited[i].Granted() || !kept && f.Err() == nil {
+		until := f.Now()
+		// If the run has been stopped, the holder cannot say whether it has the lock. Then only the waiter's grant counts.
+		kept := b.stillHeld(0) || f.Err() != nil && !b.taken()
+		t.update(func() {
+			watched = max(watched, until-began)
+			if !kept {
 				lost++
-				until = cmp.Or(b.awaited[i].Times().Granted, until)
+				until = cmp.Or(b.awaited[0].Times().Granted, until)
 			}
 			held += max(0, until-began)
-		}
-		low, high := result.PoissonInterval(lost)
-		hours := max(held, time.Millisecond).Hours()
-		t.metrics = append(t.metrics, result.Metric{
-			Name: result.FalseFailoversName, Unit: "1/h", Value: float64(lost) / hours, Low: low / hours,
-			High: high / hours, Better: result.LowerIsBetter,
 		})
-		t.remark = fmt.Sprintf("%d of %d lost in %s", lost, f.c.Parallel,
-			humanize.Duration((f.Now() - began).Round(100*time.Millisecond)))
+		return nil
+	})
+	if watched == 0 {
+		return err
 	}
-	_, endErr := b.end(t)
-	return cmp.Or(f.Err(), err, endErr)
+	low, high := result.PoissonInterval(lost)
+	hours := max(held, time.Millisecond).Hours()
+	t.metrics = append(t.metrics, result.Metric{
+		Name: result.FalseFailoversName, Unit: "1/h", Value: float64(lost) / hours, Low: low / hours,
+		High: high / hours, Better: result.LowerIsBetter,
+	})
+	t.remark = fmt.Sprintf("%d of %d lost in %s", lost, f.c.Parallel, humanize.Duration(watched.Round(100*time.Millisecond)))
+	return err
 }

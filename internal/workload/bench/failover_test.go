@@ -18,13 +18,16 @@ const (
 	lease = ttl * 101 / 100 // with the allowance for clock drift
 )
 
+// forP99 is enough samples for a 99th percentile.
+const forP99 = bench.DefaultSamples
+
 var crash = []fault.Effect{fault.Crash}
 
 func TestFailoverIsTheRestOfTheLease(t *testing.T) {
 	failures := []fault.Effect{fault.Crash, fault.Partition, fault.PartitionRequests, fault.Pause}
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: reference(t), Failures: failures}))
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: reference(t), Failures: failures, Samples: forP99}))
 	for _, c := range r.Cells {
-		wantBetween(t, c.Name+" p50", quantile(t, c, 0.5), lease-ttl/6-30*ms, lease-ttl/6+30*ms)
+		wantBetween(t, c.Name+" mean", time.Duration(c.Distribution().Mean), lease-ttl/6-30*ms, lease-ttl/6+30*ms)
 		wantBetween(t, c.Name+" p99", quantile(t, c, 0.99), lease-30*ms, lease+30*ms)
 	}
 	if r.Failed || r.Incomplete || len(r.Notes) != 1 {
@@ -32,9 +35,21 @@ func TestFailoverIsTheRestOfTheLease(t *testing.T) {
 	}
 }
 
+// Each failure ends a client, so the clients that were started show how many failures there were.
+func TestEachFailoverHasItsOwnFailure(t *testing.T) {
+	for _, failure := range []fault.Effect{fault.Crash, fault.Partition, fault.StoreRestart} {
+		started := 0
+		target := simulated(variant(t, "counted", func(*subject.Settings) { started++ }, nil))
+		r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: target, Failures: []fault.Effect{failure}, Samples: 21, Parallel: 4}))
+		if d := r.Cells[0].Distribution(); len(d.Samples) != 21 || started < 21+2*4 {
+			t.Errorf("%s: %d samples from %d clients", failure, len(d.Samples), started)
+		}
+	}
+}
+
 // If the holders waited for a renewal before they fail, most of the lease would be over.
 func TestFailoverOfUnrenewedLock(t *testing.T) {
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(unrenewed(t)), Failures: crash}))
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(unrenewed(t)), Failures: crash, Samples: forP99}))
 	wantBetween(t, "p99", quantile(t, r.Cells[0], 0.99), lease-30*ms, lease+30*ms)
 	wantText(t, strings.Join(r.Notes, "\n"), "not renewed")
 }
@@ -43,8 +58,7 @@ func TestFailoverOfUnrenewedLock(t *testing.T) {
 func TestFailoverOfRoundedLease(t *testing.T) {
 	target := simulated(variant(t, "rounded", func(s *subject.Settings) { s.TTL = ttl }, withoutRenewal))
 	target.TTL = 1200 * ms
-	duration := bench.DefaultFailoverTTLs * ttl // each trial takes as long as the real lease
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: target, Failures: crash, Duration: duration}))
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: target, Failures: crash, Samples: forP99}))
 	wantBetween(t, "p99", quantile(t, r.Cells[0], 0.99), lease-30*ms, lease+30*ms)
 }
 
@@ -67,7 +81,7 @@ func TestFailoverReportsOverlapWithoutFailure(t *testing.T) {
 
 func TestFailoverMeetsLongPartition(t *testing.T) {
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: reference(t), Failures: crash, Samples: 10, Parallel: 5, Faults: []fault.Plan{{}, {{Effect: fault.Partition, Duration: time.Minute}}, {{Effect: fault.Latency, Amount: int64(2 * ms)}}},
+		Target: reference(t), Failures: crash, Parallel: 5, Faults: []fault.Plan{{}, {{Effect: fault.Partition, Duration: time.Minute}}, {{Effect: fault.Latency, Amount: int64(2 * ms)}}},
 	}))
 	wantBetween(t, "the slowest", time.Duration(r.Cells[1].Distributions[0].Max), 2*ttl, 70*time.Second)
 	wantText(t, r.Answer, "With partition 1m0s") // the worst row, not the last
@@ -75,7 +89,7 @@ func TestFailoverMeetsLongPartition(t *testing.T) {
 
 func TestFailoverFaultsReachTheTakeover(t *testing.T) {
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: reference(t), Failures: crash, Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}, {{Effect: fault.Jitter, Amount: int64(100 * ms)}}, {{Effect: fault.Partition, Duration: 500 * ms}}},
+		Target: reference(t), Failures: crash, Samples: forP99, Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}, {{Effect: fault.Jitter, Amount: int64(100 * ms)}}, {{Effect: fault.Partition, Duration: 500 * ms}}},
 	}))
 	for _, c := range r.Cells[1:] {
 		if more := quantile(t, c, 0.99) - quantile(t, r.Cells[0], 0.99); more < 100*ms {
@@ -106,7 +120,7 @@ func TestFailoverNotesIgnoredTTL(t *testing.T) {
 	for _, own := range []time.Duration{300 * ms, 6 * time.Second, time.Minute} {
 		r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(fixedTTL(t, own)), Samples: 20}))
 		wantText(t, strings.Join(r.Notes, "\n"), "does not seem to use the ttl")
-		if own == time.Minute && (!r.Incomplete || len(r.Cells[0].Distributions) > 0 || !strings.Contains(r.Answer, "20 of 20 took over 20s")) {
+		if own == time.Minute && (!r.Incomplete || len(r.Cells[0].Distributions) > 0 || !strings.Contains(r.Answer, "8 of 8 took over 20s")) {
 			t.Errorf("%+v", r)
 		}
 	}

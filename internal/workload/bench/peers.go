@@ -53,7 +53,7 @@ const (
 	// roundFailovers sets the number of failovers that are timed for each lock, which is
 	// roundFailovers times the number of rounds. So asking for more acquires also gives more
 	// failovers. The failovers are all measured after the last round.
-	roundFailovers = 30
+	roundFailovers = 12
 )
 
 const (
@@ -160,7 +160,6 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	}
 	for k := range tallies {
 		r := rows[k/len(targets)]
-		tallies[k].metrics = tallies[k].cost.metrics()
 		if tallies[k].cost.unknown {
 			b.Notef("The requests of %s are unknown (-) where they could not all be seen.", names[k%len(targets)])
 		}
@@ -176,7 +175,6 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 			Failures: []fault.Effect{fault.Crash},
 			Faults:   []fault.Plan{c.Faults},
 			Samples:  rounds * roundFailovers,
-			Parallel: roundFailovers / 2,
 		}
 		err = b.failover(ctx, f, func(fault.Effect, fault.Plan) []result.Label { return labels(i, result.FailoverName) })
 	}

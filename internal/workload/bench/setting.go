@@ -246,6 +246,22 @@ const (
 	skewRounds = 6
 )
 
+// minParallel and maxParallel bound the number of locks in a failover trial.
+const minParallel, maxParallel = 5, 50
+
+// batchSize returns how many locks a batch can have without overloading the server. The result is
+// at least minParallel and at most "limit".
+func (s *session) batchSize(limit int) (int, error) {
+	cycle, err := s.cycleTime(2 * warmUpCycles)
+	if err != nil {
+		return 0, err
+	}
+	// cycle is the time of one acquire and release. Estimate that the holder and the
+	// waiter of one lock cost the server 2*cycle in every renewal interval. Return how many such
+	// locks fit into that interval.
+	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
+}
+
 // prepare finds out three things that the trials depend on, and stores them in set: how many locks
 // the server can handle, whether clock skew can be injected, and whether the lock renews its
 // leases. previous is another setting that has already been measured for this lock, or nil. If it
@@ -334,17 +350,22 @@ func (s *session) failoverTrial(set *setting, round int) trial {
 	}}
 }
 
-// runRound runs the trials concurrently. It ends their batches only when all trials have finished,
-// because ending a batch may start a new holder process, and the CPU time that the start takes
-// would disturb the trials that are still running.
+// runRound runs the trials of one round.
 func (s *session) runRound(set *setting, trials []trial) error {
 	// Wait until any renewal timer from the previous round has fired. A library may leave such a
 	// timer running after a release. If the timer fired during this round, it could renew the
 	// client's new locks ahead of their schedule, and so distort the measurements.
 	s.Sleep(s.RenewEvery + s.PollEvery/2)
+	return s.runTrials(trials, &set.undisturbed)
+}
+
+// runTrials runs the trials concurrently, and adds the host's stalls to t. It ends their batches only when all trials
+// have finished, because ending a batch may start a new holder process, and the CPU time that the start takes
+// would disturb the trials that are still running.
+func (s *session) runTrials(trials []trial, t *tally) error {
 	batches := make([]*batch, len(trials))
 	errs := make([]error, len(trials))
-	end := s.startStopwatch(&set.undisturbed)
+	end := s.startStopwatch(t)
 	s.runConcurrently(len(trials), func(i int) { batches[i], errs[i] = trials[i].run() })
 	end()
 	s.runConcurrently(len(trials), func(i int) {

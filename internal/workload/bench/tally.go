@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/stats"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -141,7 +142,7 @@ func roundMedians(samples []time.Duration) (medians []float64) {
 		if len(round) == 0 {
 			return nil
 		}
-		medians = append(medians, result.Median(round))
+		medians = append(medians, stats.Median(round))
 	}
 	return medians
 }
@@ -171,7 +172,7 @@ func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...resul
 		// The cell should have a median, but it has too few samples or a stuck operation.
 		b.Incomplete = true
 	}
-	c.Metrics = append(c.Metrics, t.metrics...)
+	c.Metrics = slices.Concat(c.Metrics, t.metrics, t.cost.metrics())
 	switch {
 	case t.unchecked != "":
 		c.Remark = "exclusion not checked"

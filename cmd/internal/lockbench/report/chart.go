@@ -33,6 +33,27 @@ func newChart(r *result.Result) *drawing {
 	return d
 }
 
+// PlotSamples returns an SVG document that shows the distribution of d: a dot for each sample, at its time and at
+// the share of the samples that took at most that long. It returns nil if d has no samples.
+func PlotSamples(d result.Distribution) []byte {
+	if len(d.Samples) == 0 {
+		return nil
+	}
+	var points []point
+	for i, sample := range slices.Sorted(slices.Values(d.Samples)) {
+		points = append(points, point{max(1, float64(sample)), 100 * float64(i+1) / float64(len(d.Samples))})
+	}
+	plot := &drawing{height: chartHeight}
+	plot.add(mark{"", blue, dots, points})
+	linearAxis(&plot.y, 0, 100, func(v float64) string { return humanize.Number(v) + "%" })
+	plot.y.label = "share of " + humanize.Counted(len(points), "sample") + " that took at most this long"
+	plot.x.label = d.Name
+	if timeAxis(&plot.x, points[0].x, points[len(points)-1].x) {
+		plot.x.label += ", on a logarithmic scale"
+	}
+	return plot.svg()
+}
+
 // linearAxis makes an axis run from 0, or from low if that is negative, to a little beyond high.
 func linearAxis(a *axis, low, high float64, format func(float64) string) {
 	a.min, a.max = min(0, low), max(1.08*high, 1)

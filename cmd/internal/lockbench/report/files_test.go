@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
@@ -31,7 +32,7 @@ func TestWriteFiles(t *testing.T) {
 	if err := WriteFiles(dir, example(t, "failover")); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{chartFile, HTMLFile, benchFile, JSONFile, textFile}
+	want := []string{chartFile, HTMLFile, benchFile, JSONFile, textFile, samplesFile}
 	if diff := cmp.Diff(want, namesIn(t, dir)); diff != "" {
 		t.Error(diff)
 	}
@@ -39,8 +40,14 @@ func TestWriteFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err := result.Read(text); err != nil || !cmp.Equal(r, example(t, "failover")) {
+	if r, err := result.Read(text); err != nil || !cmp.Equal(r, example(t, "failover"), cmpopts.IgnoreFields(result.Distribution{}, "Samples")) {
 		t.Errorf("the result changed in a round trip: %v", err)
+	}
+	saved, _ := os.ReadFile(filepath.Join(dir, samplesFile))
+	for _, c := range example(t, "failover").Cells {
+		if got := strings.Count(string(saved), "\n"+c.Name+","); int64(got) != c.Distribution().Count {
+			t.Errorf("%s has %d saved samples, want %d", c.Name, got, c.Distribution().Count)
+		}
 	}
 }
 
@@ -54,7 +61,7 @@ func TestWriteFilesReplacesOnlyItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := []string{"mine.txt", HTMLFile, benchFile, JSONFile, textFile}
+	want := []string{"mine.txt", HTMLFile, benchFile, JSONFile, textFile, samplesFile}
 	if diff := cmp.Diff(want, namesIn(t, dir)); diff != "" {
 		t.Error(diff)
 	}

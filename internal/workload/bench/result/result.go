@@ -170,6 +170,8 @@ type Distribution struct {
 	// the quantile a two-sided 95% confidence interval. That takes 6 samples for the median (p50),
 	// 36 for p90, 368 for p99 and 3,688 for p99.9.
 	Quantiles []Quantile `json:"quantiles"`
+	// Samples has the measured times, in the order in which they were taken. They are saved in a file of their own.
+	Samples []time.Duration `json:"-"`
 }
 
 // Quantile is the value below which a fraction of the samples lie.

@@ -11,26 +11,12 @@ import (
 	"time"
 
 	"gonum.org/v1/gonum/mathext"
-)
 
-// tailProbability is the probability that the true value lies below a 95% confidence interval, and
-// likewise the probability that it lies above.
-const tailProbability = 0.025
+	"github.com/lockproof/lockproof/internal/stats"
+)
 
 // reportedQuantiles returns the quantiles that a Distribution has if there are enough samples.
 func reportedQuantiles() []float64 { return []float64{0.5, 0.75, 0.9, 0.95, 0.99, 0.999} }
-
-// Median returns the median of xs, or NaN if xs is empty.
-func Median[N ~int64 | float64](xs []N) float64 {
-	if len(xs) == 0 {
-		return math.NaN()
-	}
-	s := slices.Sorted(slices.Values(xs))
-	if n := len(s); n%2 == 0 {
-		return (float64(s[n/2-1]) + float64(s[n/2])) / 2
-	}
-	return float64(s[len(s)/2])
-}
 
 // medianInterval returns a 95% confidence interval for the median of the independent samples xs. It
 // returns zeros for fewer than 9 samples: fewer than 6 give no interval, and with 6 to 8 the
@@ -50,7 +36,7 @@ func medianInterval(xs []float64) (low, high float64) {
 // ranks, which are positions among the sorted samples, counted from 1. ok is false if n is so small
 // that even the least and the greatest sample do not bound the quantile.
 func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
-	if n < 1 {
+	if !stats.Supports(int(n), fraction) {
 		return 0, 0, false
 	}
 	// Each sample lies below the true quantile with the probability "fraction". So the number of
@@ -62,9 +48,9 @@ func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 	// cdf returns the probability that at most k samples are less than the true quantile. It uses the
 	// regularized incomplete beta function.
 	cdf := func(k int) float64 { return mathext.RegIncBeta(float64(n)-float64(k), float64(k+1), 1-fraction) }
-	low = int64(sort.Search(int(n), func(k int) bool { return cdf(k) > tailProbability }))
-	high = int64(sort.Search(int(n), func(k int) bool { return cdf(k) >= 1-tailProbability })) + 1
-	return low, high, low >= 1 && high <= n
+	low = int64(sort.Search(int(n), func(k int) bool { return cdf(k) > stats.TailProbability }))
+	high = int64(sort.Search(int(n), func(k int) bool { return cdf(k) >= 1-stats.TailProbability })) + 1
+	return low, high, true
 }
 
 // PoissonInterval returns a 95% confidence interval for the expected number of independent random
@@ -72,9 +58,9 @@ func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 // distribution, which also works for k = 0.
 func PoissonInterval(k int64) (low, high float64) {
 	if k > 0 {
-		low = mathext.GammaIncRegInv(float64(k), tailProbability)
+		low = mathext.GammaIncRegInv(float64(k), stats.TailProbability)
 	}
-	return low, mathext.GammaIncRegInv(float64(k+1), 1-tailProbability)
+	return low, mathext.GammaIncRegInv(float64(k+1), 1-stats.TailProbability)
 }
 
 // NewDistribution summarizes the samples as a Distribution with the given name. ok is false if
@@ -87,7 +73,7 @@ func NewDistribution(name string, samples []time.Duration) (d Distribution, ok b
 	}
 	sorted := slices.Sorted(slices.Values(samples))
 	at := func(rank int64) int64 { return int64(sorted[rank-1]) }
-	d = Distribution{Name: name, Count: n, Min: at(1), Max: at(n)}
+	d = Distribution{Name: name, Count: n, Min: at(1), Max: at(n), Samples: samples}
 	sum := 0.0
 	for _, s := range samples {
 		sum += float64(s)
@@ -120,6 +106,6 @@ func rankOf(n int64, fraction float64) int64 {
 func MedianMetric(name, unit string, samples []float64) Metric {
 	low, high := medianInterval(samples)
 	return Metric{
-		Name: name, Unit: unit, Value: Median(samples), Low: low, High: high, Better: LowerIsBetter, Samples: samples,
+		Name: name, Unit: unit, Value: stats.Median(samples), Low: low, High: high, Better: LowerIsBetter, Samples: samples,
 	}
 }

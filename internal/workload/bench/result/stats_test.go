@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"gonum.org/v1/gonum/stat/distuv"
+
+	"github.com/lockproof/lockproof/internal/stats"
 )
 
 func TestRankInterval(t *testing.T) {
@@ -60,7 +62,7 @@ func TestPoissonInterval(t *testing.T) {
 
 func TestMedian(t *testing.T) {
 	xs := []float64{9, 1, 8, 2, 7, 3, 6, 4, 5, 10}
-	if m := Median(xs); m != 5.5 {
+	if m := stats.Median(xs); m != 5.5 {
 		t.Errorf("median %g", m)
 	}
 	if low, high := medianInterval(xs); low != 2 || high != 9 {
