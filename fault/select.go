@@ -13,10 +13,21 @@ const (
 	wordNone = "none"
 )
 
-// ParseEffects parses "none", or a comma-separated list of effects, groups and "all", for a world that
+// Term returns the effects that a common term stands for, or nil if it is none of "clock skew", "partitions",
+// "pauses" and "crashes". Reports use these terms. A hyphen may replace the space.
+func Term(term string) []Effect {
+	return map[string][]Effect{
+		"clock skew": {ClockOffset, ClockRate, ClockJump},
+		"partitions": {Partition, PartitionRequests, PartitionReplies},
+		"pauses":     {Pause},
+		"crashes":    {Crash},
+	}[strings.ReplaceAll(term, "-", " ")]
+}
+
+// ParseEffects parses "none", or a comma-separated list of effects, groups, terms and "all", for a world that
 // can inject the given effects. Each effect is returned once, in the order of [Effects].
 //
-// "all" and the groups select the injectable effects for which [Info.InAll] is true,
+// "all", a group and a [Term] select the injectable effects for which [Info.InAll] is true,
 // and it is an error if there are none. An effect that is named, as in "all,lost-write", is returned
 // in any case.
 func ParseEffects(s string, injectable []Effect) ([]Effect, error) {
@@ -30,7 +41,7 @@ func ParseEffects(s string, injectable []Effect) ([]Effect, error) {
 		if word == wordNone {
 			return nil, errors.New(`fault "none" cannot be combined with others`)
 		}
-		if !slices.Contains(accepted, word) {
+		if !slices.Contains(accepted, word) && Term(word) == nil {
 			return nil, unknownWord("fault", word, accepted)
 		}
 		effects := expand(word, injectable)
@@ -49,6 +60,6 @@ func expand(word string, injectable []Effect) []Effect {
 	}
 	return slices.DeleteFunc(slices.Clone(injectable), func(e Effect) bool {
 		info := e.Info()
-		return !info.InAll() || word != wordAll && word != string(info.Group)
+		return !info.InAll() || word != wordAll && word != string(info.Group) && !slices.Contains(Term(word), e)
 	})
 }

@@ -53,8 +53,7 @@ func TestParseEffectsSelectsWhatCanBeInjected(t *testing.T) {
 func TestParseEffectsErrors(t *testing.T) {
 	for _, c := range []struct{ given, want string }{
 		{"latancy", `unknown fault "latancy"; did you mean "latency"? (accepted: all, none, clock,`},
-		{"pause,clock-skew", `unknown fault "clock-skew"; did you mean "clock-`},
-		{"partitions", `did you mean "partition"?`},
+		{"pause,clock-jmup", `unknown fault "clock-jmup"; did you mean "clock-jump"`},
 		{"xyzzy", `unknown fault "xyzzy" (accepted:`},
 		{"", `unknown fault "" (accepted:`},
 		{"pause,,latency", `unknown fault "" (accepted:`},
@@ -73,6 +72,8 @@ func TestParseEffects(t *testing.T) {
 		"none":                   {nil, Effects()},
 		"all":                    {[]Effect{ClockRate, Hold, DelayReply, Crash, StoreDown}, []Effect{ClockStop, ConflictReply, Terminate, LostWrite}},
 		"pause , latency, pause": {[]Effect{Latency, Pause}, []Effect{Jitter, Crash}},
+		"clock-skew,crashes":     {[]Effect{ClockOffset, ClockRate, ClockJump, Crash}, []Effect{ClockStop, Pause}},
+		"clock skew,partitions":  {[]Effect{ClockJump, Partition, PartitionReplies}, []Effect{Latency}},
 		"store,stale-read":       {[]Effect{StoreDown, StaleRead}, []Effect{Crash, LostWrite}},
 		"message,retry-reply":    {[]Effect{LoseReply, RetryReply}, []Effect{Partition, ConflictReply}},
 	} {

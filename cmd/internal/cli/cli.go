@@ -6,6 +6,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -168,14 +169,30 @@ func knownCommand(parent *cobra.Command, args []string) error {
 	return fmt.Errorf("unknown command %q; available: %s", args[0], strings.Join(names, ", "))
 }
 
-// flagError adds the list of valid flags to err, unless the flag is that of an unknown command.
+// flagError adds a hint to err: what the flag takes if its value is bad or missing, and otherwise the list of
+// valid flags. It reports an unknown command instead, if there is one.
 func flagError(cmd *cobra.Command, err error) error {
 	if err := knownCommand(cmd, cmd.Flags().Args()); err != nil {
 		return err
 	}
+	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		f := bad.GetFlag()
+		return fmt.Errorf("--%s %q: %s", f.Name, bad.GetValue(), cmp.Or(valueHints[f.Value.Type()], bad.Unwrap().Error()))
+	}
+	if missing, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
+		_, usage := pflag.UnquoteUsage(missing.GetFlag())
+		return fmt.Errorf("--%s needs a value: %s", missing.GetFlag().Name, usage)
+	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })
 	return fmt.Errorf("%w; %s takes %s", err, cmd.CommandPath(), strings.Join(names, ", "))
+}
+
+// valueHints replaces the errors of the standard library's parsers, by the type of the flag.
+var valueHints = map[string]string{
+	"duration": "give a duration with its unit, such as 5s, 300ms or 2m",
+	"int":      "give a whole number",
+	"bool":     "give true or false, or no value",
 }
 
 // emptyFlag rejects a flag with an empty value. That is usually an unset shell variable,

@@ -36,7 +36,7 @@ type targetFlags struct {
 const subjectUsage = "a name from locksim list, or exec:COMMAND"
 
 func (f *targetFlags) register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.backend, "backend", "nats", "store to measure on: a name from locksim list, or "+lookup.TCPBackend)
+	lookup.BackendVar(fl, &f.backend, "nats", "store to measure on: a name from locksim list, or "+lookup.TCPBackend)
 	f.output.register(fl)
 }
 
@@ -147,6 +147,11 @@ func (l *list[T]) Set(text string) error {
 
 func word[T ~string](s string) (T, error) { return T(s), nil }
 
+// parseFailure returns the named effect, or the first that a term such as "partitions" stands for.
+func parseFailure(s string) (fault.Effect, error) {
+	return append(fault.Term(s), fault.Effect(s))[0], nil
+}
+
 // faultFlags has a flag for each effect under which a command measures, with the sizes that were given.
 type faultFlags [][]fault.Fault
 
@@ -163,6 +168,10 @@ var faultUsage = map[fault.Effect]string{
 }
 
 func (f *faultFlags) register(fl *pflag.FlagSet, effects ...fault.Effect) {
+	// The table of locksim run calls an offset between clocks their skew.
+	fl.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(strings.Replace(name, "clock-skew", string(fault.ClockOffset), 1))
+	})
 	*f = make(faultFlags, len(effects))
 	for i, e := range effects {
 		listVar(fl, &(*f)[i], func(text string) (fault.Fault, error) {

@@ -102,7 +102,7 @@ draws the first seed, and prints it with the command that repeats the run.`,
 	}
 	fl := cmd.Flags()
 	f.registerSubject(fl)
-	fl.StringVar(&f.backend, "backend", "", backendUsage+"; or several servers to compare, separated by commas")
+	lookup.BackendVar(fl, &f.backend, "", backendUsage+"; or several servers to compare, separated by commas")
 	f.registerSettings(fl)
 	f.seed.register(fl, "first seed; without --seeds or --budget, the only one")
 	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; 1 by default on a real server")

@@ -4,6 +4,7 @@ package registry
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/models"
@@ -50,6 +51,9 @@ func Find(name string) (subjects.Subject, error) {
 		if s.Name == name {
 			return s, nil
 		}
+	}
+	if strings.ContainsAny(name, " /.") { // no built-in name has those
+		return subjects.Subject{}, fmt.Errorf("unknown subject %q; to run a program, write --subject 'exec:%s'", name, name)
 	}
 	return subjects.Subject{}, fmt.Errorf("unknown subject %q; see locksim list, or locksim list models variants", name)
 }
