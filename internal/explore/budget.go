@@ -1,45 +1,18 @@
 package explore
 
-// This file applies Config.Budget, whose end means one of two things.
-//
-// While the subject is measured or the default probes run, the budget is a time limit. Its end stops
-// the runs in progress as an interrupt does, so only the harm that they have shown by then counts.
-// Waiting for them could take minutes. The verdict cannot be OK afterwards.
-//
-// Once the default probes are done, the workload may spend the rest of the budget on further probes.
-// Nobody has asked for any particular one of those, so those that have not started in time are
-// dropped. A probe that has started is played to its end and decided, so that the verdict does not
-// depend on the moment at which the budget ends.
+// This file applies Config.Budget. Its end stops the runs in progress as an interrupt does, so only the harm
+// that they have shown by then counts. Waiting for them could take minutes. The verdict cannot be OK afterwards.
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // errBudget is the cause with which the end of the budget cancels the exploration.
 var errBudget = errors.New("the budget has ended")
-
-// limitToBudget calls cancel when the budget ends, unless e.liftLimit is called first.
-func (e *engine) limitToBudget(cancel context.CancelCauseFunc) {
-	e.liftLimit = func() {}
-	if e.Budget > 0 {
-		e.state.deadline = e.began.Add(e.Budget)
-		timer := time.AfterFunc(time.Until(e.state.deadline), func() { cancel(errBudget) })
-		e.liftLimit = func() { timer.Stop() }
-	}
-}
-
-func (e *engine) RunInBudget(ctx context.Context) (more bool, err error) {
-	e.liftLimit()
-	e.deadline = e.began.Add(e.Budget)
-	err = e.RunAll(ctx)
-	return err == nil && time.Now().Before(e.deadline), err
-}
 
 // mayBeListed reports whether the budget, or anything during the measurement, has ended the run before it was
 // clear whether the baseline accepts g.

@@ -20,8 +20,8 @@ import (
 // A timedQueue is a fakeQueue whose runs take time: the probe with the index i takes i+1 minutes.
 type timedQueue struct {
 	fakeQueue
-	// spends makes the workload spend the rest of the budget on further probes, one at a time.
-	spends bool
+	// followsUp makes the workload announce further probes.
+	followsUp bool
 }
 
 func (q timedQueue) NewPlayer(setting workload.Setting) workload.Player {
@@ -37,15 +37,8 @@ func (q timedQueue) NewPlayer(setting workload.Setting) workload.Player {
 }
 
 func (q timedQueue) Explore(ctx context.Context, e *workload.Exploration) error {
-	e.MoreProbes = q.spends
-	err := q.fakeQueue.Explore(ctx, e)
-	further := queueProbes()[0]
-	for more := q.spends && err == nil; more; {
-		further.Point.Step += "x"
-		e.Add(further)
-		more, err = e.RunInBudget(ctx)
-	}
-	return err
+	e.MoreProbes = q.followsUp
+	return q.fakeQueue.Explore(ctx, e)
 }
 
 func TestBudget(t *testing.T) {
@@ -61,12 +54,11 @@ func TestBudget(t *testing.T) {
 		verdict      verdict.Status
 		untried      string
 	}{
-		"too short":     {timedQueue{}, 150 * second, 150 * second, verdict.Unknown, "2m30s ended: 2 of 4 probes were not tried"},
-		"follow-ups":    {timedQueue{spends: true}, 200 * second, 200 * second, verdict.Unknown, "1 of 4 probes was not tried, nor any follow-ups"},
-		"a violation":   {timedQueue{fakeQueue: buggy}, 90 * second, 90 * second, verdict.Violation, "3 of 4 probes were not tried"},
-		"measuring":     {timedQueue{fakeQueue: fakeQueue{measure: measures}}, second, second, verdict.Unknown, "before the probes were planned"},
-		"only a limit":  {timedQueue{}, time.Hour, 4 * time.Minute, verdict.OK, ""},
-		"time to spare": {timedQueue{spends: true}, 330 * second, 6 * time.Minute, verdict.OK, ""},
+		"too short":    {timedQueue{}, 150 * second, 150 * second, verdict.Unknown, "2m30s ended: 2 of 4 probes were not tried"},
+		"follow-ups":   {timedQueue{followsUp: true}, 200 * second, 200 * second, verdict.Unknown, "1 of 4 probes was not tried, nor any follow-ups"},
+		"a violation":  {timedQueue{fakeQueue: buggy}, 90 * second, 90 * second, verdict.Violation, "3 of 4 probes were not tried"},
+		"measuring":    {timedQueue{fakeQueue: fakeQueue{measure: measures}}, second, second, verdict.Unknown, "before the probes were planned"},
+		"only a limit": {timedQueue{}, time.Hour, 4 * time.Minute, verdict.OK, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -41,10 +41,12 @@ type Config struct {
 	// Exhaustive runs every probe to its end, as a baseline needs. Otherwise a probe is skipped if it
 	// contains a script that is already known to give two holders. Accepted IDs imply Exhaustive.
 	Exhaustive bool
-	// Budget, if set, is how long the run may take. If the default probes need longer, the run ends
-	// without them; see Summary.OutOfBudget. Any time that they leave is spent on longer scripts and
-	// more continuations, if the subject is a library and Only is empty.
+	// Budget, if set, is how long the run may take. If the probes need longer, the run ends without
+	// them; see Summary.OutOfBudget.
 	Budget time.Duration
+	// Depth, if it exceeds script.Depth, adds all scripts of up to that many calls, and more continuations.
+	// It applies only to a library, and only if Only is empty.
+	Depth int
 	// Only, if set, selects probes. An element selects the probe with that name. If there is none,
 	// it selects the probes whose names begin with it, or whose fault or reaction has that name.
 	Only []string
@@ -117,12 +119,8 @@ type engine struct {
 	remoteErr atomic.Pointer[error]
 	// began is the start of the run.
 	began time.Time
-	// deadline, if it is set, is the time after which no probe starts its first run.
-	deadline time.Time
 	// interrupted is set if the context of Run has ended.
 	interrupted bool
-	// liftLimit keeps the end of the budget from stopping the run; see budget.go.
-	liftLimit func()
 	// outOfBudget is set if the end of the budget has stopped the run.
 	outOfBudget bool
 	// listed has the names for Summary.Listed.

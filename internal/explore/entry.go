@@ -43,8 +43,8 @@ type entry struct {
 	// or to shrink a finding. If such a run shows a possible violation (see workload.Accuses), the
 	// probe counts like a selected one.
 	optional bool
-	// skipped is set if the probe was dropped: its fault cannot be injected, a finding has made it
-	// redundant, or the budget has ended.
+	// skipped is set if the probe was dropped: its fault cannot be injected, or a finding has made it
+	// redundant.
 	skipped bool
 	// job is the probe's waiting or running job, or nil.
 	job *job

@@ -103,8 +103,10 @@ func (e *engine) explore(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer e.queue.clear()
 	defer cancel(nil)
-	e.limitToBudget(cancel)
-	defer e.liftLimit()
+	if e.Budget > 0 {
+		e.state.deadline = e.began.Add(e.Budget)
+		defer time.AfterFunc(time.Until(e.state.deadline), func() { cancel(errBudget) }).Stop()
+	}
 	e.progress()
 	err := e.workload.Explore(ctx, &workload.Exploration{
 		Explorer:   e,
@@ -114,7 +116,7 @@ func (e *engine) explore(ctx context.Context) error {
 		Backends:   e.Backends,
 		Only:       e.Only,
 		Strict:     e.Strict,
-		Budget:     e.Budget,
+		Depth:      e.Depth,
 		Exhaustive: e.exhaustive(),
 	})
 	e.outOfBudget = errors.Is(context.Cause(ctx), errBudget)

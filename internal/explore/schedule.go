@@ -134,10 +134,9 @@ func (e *engine) stillWanted(x *entry) bool {
 	if len(x.runs) > 0 {
 		return true
 	}
-	late := !e.deadline.IsZero() && time.Now().After(e.deadline)
 	redundant := slices.ContainsFunc(e.groups, func(g *group) bool { return e.makesRedundant(g, x) })
 	e.Coverage.Partial = e.Coverage.Partial || redundant
-	if late || redundant || e.cannotInject(x) {
+	if redundant || e.cannotInject(x) {
 		e.skip(x)
 	}
 	return !x.skipped

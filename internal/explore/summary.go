@@ -57,7 +57,7 @@ type Summary struct {
 	Listed []string
 	// Interrupted reports that the context of Run ended before the run did.
 	Interrupted bool
-	// OutOfBudget is set if Config.Budget ended before the default probes did. It says how much was not
+	// OutOfBudget is set if Config.Budget ended before the probes did. It says how much was not
 	// tried. The verdict cannot be OK then.
 	OutOfBudget string
 	// Wall is how long the run took.

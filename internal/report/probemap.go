@@ -53,7 +53,7 @@ type scriptNode struct {
 	Children []*scriptNode
 }
 
-// treeDepth limits the tree, so that its size does not depend on the budget.
+// treeDepth limits the tree, so that its size does not depend on the length of the scripts.
 const treeDepth = 3
 
 func (n *scriptNode) insert(calls []string, status executor.ProbeStatus, finding int) {

@@ -30,7 +30,7 @@ type probeData struct {
 	Calls    []workload.Call   `json:"calls,omitempty"`
 	Planned  int               `json:"planned"`
 	Probes   []probeStatus     `json:"probes"`
-	// OutOfBudget reports that the budget ended before the default probes did.
+	// OutOfBudget reports that the budget ended before the probes did.
 	OutOfBudget bool `json:"out_of_budget,omitempty"`
 }
 

@@ -38,10 +38,8 @@ type Exploration struct {
 	// Exhaustive is set if a baseline may accept violations, so that the exploration can pass despite
 	// them.
 	Exhaustive bool
-	// Budget is how long the whole exploration may take, or 0 if there is no limit. The workload first
-	// runs its usual probes. If the budget ends meanwhile, so does the context of Explore. If time is
-	// left, the workload may plan further probes, such as longer scripts, for Explorer.RunInBudget.
-	Budget time.Duration
+	// Depth is the number of calls up to which the user wants all scripts of a library, or 0 for the default.
+	Depth int
 }
 
 // An Explorer keeps the plan, which is the list of probes, and runs it. It decides in which order
@@ -51,7 +49,7 @@ type Exploration struct {
 // All runs share one queue, which advances while a method waits. So the planned probes also run while
 // the workload waits for a measurement. Such a run is early. Once the profile is complete, it is checked
 // again by Workload.Revise, and its probe runs again if it has waited too little. The plan and the profile
-// are complete at the first call of RunWhile, RunAll or RunInBudget. No probe runs before then in the
+// are complete at the first call of RunWhile or RunAll. No probe runs before then in the
 // simulator, in a slow lane, or if other hosts play the probes.
 type Explorer interface {
 	// Add adds p to the plan, unless the plan has a probe of that name, and returns the planned probe.
@@ -87,10 +85,6 @@ type Explorer interface {
 	// RunAll runs the plan until every selected probe is decided (see Planned.Decided), and every
 	// finding has been confirmed by the repeated runs that it needs.
 	RunAll(context.Context) error
-	// RunInBudget is like RunAll, but drops the probes that have not started when the budget ends.
-	// It reports whether there is time for more. The workload must call it only when its usual probes
-	// are done, because the probes that it drops do not keep the verdict from being OK.
-	RunInBudget(context.Context) (more bool, err error)
 	// Forget drops the runs of a planned probe and their failures, so that the probe starts over.
 	Forget(Planned)
 

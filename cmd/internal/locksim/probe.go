@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -30,6 +31,7 @@ type probeFlags struct {
 	subjectFlags
 	backend          string
 	ttl, budget      time.Duration
+	depth            int
 	processes        bool
 	strict, failFast bool
 	baseline         string
@@ -68,7 +70,7 @@ rolling upgrade. All probes then run twice, so that faults hit each subject.
 On a real server, the probes of the two subjects take turns.
 
 The probes that most often find bugs run first. If --budget ends before the
-default probes do, the result says how many were not tried, and is never OK.
+probes do, the result says how many were not tried, and is never OK.
 
 With --fast-forward, the programs and their server run on a clock that skips
 to the next timeout whenever all of them sleep, so a lease of minutes or hours
@@ -105,12 +107,13 @@ or "ID covers ID2 ID3", which accept just the failures that were seen.
 func (f *probeFlags) register(fl *pflag.FlagSet) {
 	f.set = fl
 	f.registerSubject(fl)
-	fl.StringVar(&f.backend, "backend", scenario.BackendSim, backendUsage)
+	lookup.BackendVar(fl, &f.backend, scenario.BackendSim, backendUsage)
 	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request; for a program after --, the lease that it uses")
 	registerProcesses(fl, &f.processes)
 	fl.BoolVar(&f.strict, "strict", false, "treat warnings and limitations as violations")
 	fl.BoolVar(&f.failFast, "fail-fast", false, "stop at the first confirmed violation that the baseline does not accept")
-	fl.DurationVar(&f.budget, "budget", 0, "stop after this long; a library gets longer scripts if time is left")
+	fl.DurationVar(&f.budget, "budget", 0, "stop after this long, if the probes have not ended by then")
+	fl.IntVar(&f.depth, "depth", script.Depth, "run all scripts of a library with up to this many calls; each further call gives about ten times as many")
 	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
 	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
 	fl.StringSliceVar(&f.only, "only", nil, "run only the probe with this `name`, or else those that begin with it; may be repeated")
@@ -124,6 +127,10 @@ func (f *probeFlags) validate() error {
 	switch {
 	case f.budget < 0:
 		return fmt.Errorf("--budget is %s and must not be negative", f.budget)
+	case f.depth < script.Depth:
+		return fmt.Errorf("--depth is %d and must be at least %d; to run fewer probes, give --only or --budget", f.depth, script.Depth)
+	case f.depth > script.Depth && (f.application.Given() || len(f.only) > 0):
+		return errors.New("--depth adds scripts to a whole run of a library, so it takes neither --only nor a program after --")
 	case slices.Contains(f.only, ""):
 		return errors.New("--only is empty; give the name of a probe, or its beginning")
 	case f.updateBaseline && f.baseline == "":
@@ -166,6 +173,7 @@ func (f *probeFlags) arguments(except ...string) (args []string) {
 func (f *probeFlags) config() (c explore.Config, err error) {
 	c = explore.Config{Backends: lookup.Live(), Strict: f.strict, FailFast: f.failFast, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
 	c.AdviseOnLease = f.adviseOnLease
+	c.Depth = f.depth
 	if f.baseline == "" {
 		return c, nil
 	}

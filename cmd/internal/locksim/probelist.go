@@ -12,7 +12,7 @@ import (
 
 // checkList returns an error for a flag that makes no sense with --list.
 func (f *probeFlags) checkList(cmd *cobra.Command) error {
-	for _, name := range []string{"budget", "fail-fast", "strict", "baseline", "update-baseline", "out", "json", "junit"} {
+	for _, name := range []string{"budget", "depth", "fail-fast", "strict", "baseline", "update-baseline", "out", "json", "junit"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--list runs no probe, so it cannot be combined with --%s", name)
 		}

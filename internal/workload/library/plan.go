@@ -118,7 +118,7 @@ func (e *planner) explore(ctx context.Context) error {
 		e.planSurvivors()
 		e.planSecondFaults()
 		e.planContinuations(false)
-		e.MoreProbes = e.Budget > 0 && len(e.Only) == 0 // the second round adds few probes, if any
+		e.MoreProbes = e.Depth > script.Depth && len(e.Only) == 0 // the second round adds few probes, if any
 		if err := e.RunAll(ctx); err != nil {
 			return err
 		}
@@ -134,10 +134,7 @@ func (e *planner) explore(ctx context.Context) error {
 	e.Coverage.Depth = script.Depth
 	e.Coverage.Reach = script.Reach
 	e.Coverage.Files = e.Profile.Files
-	if e.Budget > 0 {
-		return e.spendBudget(ctx)
-	}
-	return nil
+	return e.runLongerScripts(ctx)
 }
 
 // startOver empties the plan, clears the planner's own fields, and stops the sharing of processes.

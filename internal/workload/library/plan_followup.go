@@ -245,40 +245,48 @@ func maySurvive(p script.Probe) bool {
 	return leftAlone || p.Reaction == script.Retries
 }
 
-// scriptsPerBatch is how many scripts spendBudget plans at a time. There are too many long scripts
+// scriptsPerBatch is how many scripts runLongerScripts plans at a time. There are too many long scripts
 // to plan them all at once.
 const scriptsPerBatch = 5000
 
-// spendBudget runs further probes in stages, until the time of e.Budget is used up. The stages are:
+// runLongerScripts runs the probes that the user has asked for with e.Depth, in stages:
 //
 //   - all generated scripts that have one call more than script.Depth;
 //   - the continuations of every parent;
 //   - ever longer scripts, with one more call in each stage.
 //
 // e.Coverage records a stage only once the whole stage has run.
-func (e *planner) spendBudget(ctx context.Context) error {
-	for n := script.Depth + 1; ; n++ {
-		planned := len(e.Plan())
-		for s := range script.Sequences(e.abilities(), n) {
-			e.Add(script.Probe{Script: s.String()})
-			if len(e.Plan())-planned < scriptsPerBatch {
-				continue
-			}
-			if more, err := e.RunInBudget(ctx); !more {
-				return err
-			}
-			planned = len(e.Plan())
-		}
-		if more, err := e.RunInBudget(ctx); !more {
+func (e *planner) runLongerScripts(ctx context.Context) error {
+	for n := script.Depth + 1; n <= e.Depth; n++ {
+		if err := e.runScripts(ctx, n); err != nil {
 			return err
 		}
 		e.Coverage.Depth = n
 		if !e.Coverage.EveryFaultContinued {
 			e.planContinuations(true)
-			if more, err := e.RunInBudget(ctx); !more {
+			e.MoreProbes = n < e.Depth
+			if err := e.RunAll(ctx); err != nil {
 				return err
 			}
 			e.Coverage.EveryFaultContinued = true
 		}
 	}
+	return nil
+}
+
+// runScripts runs all generated scripts of n calls.
+func (e *planner) runScripts(ctx context.Context, n int) error {
+	planned := len(e.Plan())
+	for s := range script.Sequences(e.abilities(), n) {
+		e.Add(script.Probe{Script: s.String()})
+		if len(e.Plan())-planned < scriptsPerBatch {
+			continue
+		}
+		if err := e.RunAll(ctx); err != nil {
+			return err
+		}
+		planned = len(e.Plan())
+	}
+	e.MoreProbes = n < e.Depth || !e.Coverage.EveryFaultContinued
+	return e.RunAll(ctx)
 }
