@@ -4,7 +4,10 @@ package report
 
 import (
 	"cmp"
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
+	"html/template"
 	"io"
 	"path/filepath"
 	"slices"
@@ -13,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/stats"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -33,22 +37,84 @@ type Row struct {
 	Notes []string `json:"-"`
 }
 
-// Times sums up the samples of a benchmark. The zero value means that nothing was measured.
+// Times has the samples of a benchmark. Every figure in the table is computed from them. The zero value means that
+// nothing was measured.
 type Times struct {
-	Samples int64         `json:"samples"`
-	Median  time.Duration `json:"median_ns,omitempty"`
-	Max     time.Duration `json:"max_ns,omitempty"`
+	Samples []time.Duration
+	// Requests is the number of requests that all clients sent for those samples, or 0 if they were not counted.
+	Requests int
+	// Plot is an SVG document that shows the samples, or nil.
+	Plot []byte
 	// Overloaded reports that the times say more about the host than about the lock.
-	Overloaded bool `json:"overloaded,omitempty"`
+	Overloaded bool
+}
+
+// figures sums up the samples of a benchmark. A figure is 0 if the samples are too few for it.
+type figures struct {
+	Samples          int           `json:"samples"`
+	Median           time.Duration `json:"median_ns,omitempty"`
+	Max              time.Duration `json:"max_ns,omitempty"`
+	RequestsPerGrant float64       `json:"requests_per_grant,omitempty"`
+	Overloaded       bool          `json:"overloaded,omitempty"`
+}
+
+func (t Times) figures() figures {
+	f := figures{Samples: len(t.Samples), Overloaded: t.Overloaded}
+	if f.Samples > 0 {
+		f.Max = slices.Max(t.Samples)
+		f.RequestsPerGrant = float64(t.Requests) / float64(f.Samples)
+	}
+	if stats.Supports(f.Samples, 0.5) {
+		f.Median = time.Duration(stats.Median(t.Samples))
+	}
+	return f
+}
+
+// MarshalJSON returns the figures of t. The samples are in [SamplesFile].
+func (t Times) MarshalJSON() ([]byte, error) { return json.Marshal(t.figures()) }
+
+// SamplesFile is the file in the folder of a row from which the row can be computed again. It is CSV, with the
+// columns "measure" and "value". A line "acquire_ns" or "failover_ns" has one sample, and the line "requests" has
+// the number of requests for all acquires.
+const SamplesFile = "samples.csv"
+
+func (r *Row) writeSamples(w io.Writer) error {
+	text := "measure,value\n"
+	for _, b := range r.benchmarks() {
+		for _, d := range b.Samples {
+			text += fmt.Sprintf("%s_ns,%d\n", b.name, d)
+		}
+	}
+	return writeText(w, text+when(r.Acquire.Requests > 0, fmt.Sprintf("requests,%d\n", r.Acquire.Requests)))
+}
+
+type namedTimes struct {
+	name string
+	Times
+}
+
+func (r *Row) benchmarks() []namedTimes {
+	return []namedTimes{{"acquire", r.Acquire}, {"failover", r.Failover}}
+}
+
+// timeColumns has the headings of the cells of a row. The first acquireColumns are about acquires, and the others about failovers.
+var timeColumns = []string{"median", "max", "n", "reqs", "median", "max", "n"}
+
+const acquireColumns = 4
+
+func (r *Row) cells() []string {
+	acquire := r.Acquire.figures()
+	requests := cmp.Or(when(acquire.RequestsPerGrant > 0, fmt.Sprintf("%.1f", acquire.RequestsPerGrant)), "-")
+	return slices.Concat(acquire.cells(), []string{requests}, r.Failover.figures().cells())
 }
 
 // overloadedMark follows a median that was measured on an overloaded host.
 const overloadedMark = "*"
 
 // cells returns the median, the maximum and the number of samples.
-func (t Times) cells() []string {
+func (f figures) cells() []string {
 	show := func(d time.Duration) string { return cmp.Or(when(d > 0, humanize.Duration(d)), "-") }
-	return []string{show(t.Median) + when(t.Overloaded, overloadedMark), show(t.Max), strconv.FormatInt(t.Samples, 10)}
+	return []string{show(f.Median) + when(f.Overloaded, overloadedMark), show(f.Max), strconv.Itoa(f.Samples)}
 }
 
 // addTo adds r to the view of its section.
@@ -80,8 +146,11 @@ type comparedRow struct {
 	// Store, Faults and Label are the first three columns, and Times the others.
 	Store, Faults, Label string
 	Times                []string
-	// Page is the path of the row's own page, relative to that of the comparison, or "".
-	Page string
+	// Page and Samples are the paths of the row's own page and of its samples, relative to the page of the
+	// comparison. Each may be "".
+	Page, Samples string
+	// Plots has a data URL for each plot of the samples.
+	Plots []template.URL
 }
 
 func newComparison(sections []Section) *comparison {
@@ -119,13 +188,21 @@ func newComparedRow(s Section, v *view) comparedRow {
 	}
 	row := comparedRow{
 		Store: v.Backend, Faults: s.Row.Faults, Label: v.Verdict.String(),
-		Times: slices.Concat(s.Row.Acquire.cells(), s.Row.Failover.cells()),
+		Times: s.Row.cells(),
 	}
 	if v.Verdict == verdict.OK && slices.ContainsFunc(v.random.Properties, isLimitation) {
 		row.Label = "limitation"
 	}
 	if s.Folder.path(ReportFile) != "" {
 		row.Page = filepath.Base(s.Folder.Dir) + "/" + ReportFile
+	}
+	if s.Folder.path(SamplesFile) != "" {
+		row.Samples = filepath.Base(s.Folder.Dir) + "/" + SamplesFile
+	}
+	for _, b := range s.Row.benchmarks() {
+		if b.Plot != nil {
+			row.Plots = append(row.Plots, template.URL("data:image/svg+xml;base64,"+base64.StdEncoding.EncodeToString(b.Plot)))
+		}
 	}
 	return row
 }
@@ -160,7 +237,9 @@ func legend(sections []Section) table {
 	}
 	t.add("verdict", "one run with random faults of that group, checked with porcupine and against the lock's promises")
 	t.add("acquire", "the time to get a free lock; n is the number of samples")
-	t.add("failover", "the time from the holder's crash to a waiter's grant")
+	t.add("reqs", "the requests for each of those grants, with its release")
+	t.add("failover", "the time from a holder's failure, at a random moment of its lease, to a waiter's grant; "+
+		"n is the number of failures, each of which gives one sample")
 	for _, s := range sections {
 		t.addEach(s.Row.Faults, "while timing, "+s.Row.Condition)
 	}
@@ -201,7 +280,7 @@ func Comparison(w io.Writer, o TerminalOptions, folder Folder, sections ...Secti
 // comparedRows writes the table. Words are aligned at the left, and numbers at the right.
 func (t *terminal) comparedRows(rows []comparedRow) {
 	const words, gap = 3, "  "
-	all := [][]string{{"store", "faults", "verdict", "median", "max", "n", "median", "max", "n"}}
+	all := [][]string{append([]string{"store", "faults", "verdict"}, timeColumns...)}
 	for _, r := range rows {
 		all = append(all, append([]string{r.Store, r.Faults, r.Label}, r.Times...))
 	}
@@ -217,7 +296,7 @@ func (t *terminal) comparedRows(rows []comparedRow) {
 		}
 		return n
 	}
-	t.line(fmt.Sprintf("%*s%-*s%s", span(0, words), "", span(words, words+3), "acquire", "failover"))
+	t.line(fmt.Sprintf("%*s%-*s%s", span(0, words), "", span(words, words+acquireColumns), "acquire", "failover"))
 	for _, row := range all {
 		var cells []string
 		for i, cell := range row {
@@ -231,6 +310,16 @@ func (t *terminal) comparedRows(rows []comparedRow) {
 		t.line(strings.TrimRight(strings.Join(cells, gap), " "))
 	}
 	t.blank()
+}
+
+// addSamples writes the samples of r and their plots into temp.
+func (f *Folder) addSamples(temp string, r *Row) {
+	f.add(temp, SamplesFile, r.writeSamples)
+	for _, b := range r.benchmarks() {
+		if b.Plot != nil {
+			f.add(temp, b.name+".svg", func(w io.Writer) error { return writeText(w, string(b.Plot)) })
+		}
+	}
 }
 
 // WriteComparison is like [WriteFolder] for the sections of a comparison. The folder has the table in each format,
@@ -249,7 +338,7 @@ func WriteComparison(dir string, sections []Section) (Folder, error) {
 			}
 		}
 		f.add(temp, ReportFile, func(w io.Writer) error {
-			return renderPage(w, "comparison", map[string]any{"Table": newComparison(filled), "CSS": pageCSS})
+			return renderPage(w, "comparison", map[string]any{"Table": newComparison(filled), "Columns": timeColumns, "CSS": pageCSS})
 		})
 		f.add(temp, SummaryFile, func(w io.Writer) error { return JSON(w, nil, filled...) })
 		f.add(temp, JUnitFile, func(w io.Writer) error { return JUnit(w, nil, filled...) })

@@ -61,6 +61,9 @@ func (s *Section) fill(temp string) error {
 			return err
 		}
 	}
+	if s.Row != nil {
+		f.addSamples(temp, s.Row)
+	}
 	for _, e := range v.Findings {
 		if e.Folder == "" || e.Folder == "." {
 			continue

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	benchreport "github.com/lockproof/lockproof/cmd/internal/lockbench/report"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -38,9 +40,13 @@ type faultGroup struct {
 	name string
 	// kinds are the faults that the run draws from.
 	kinds []fault.Effect
-	// background is the fault that every client has during the benchmarks, and condition describes it.
-	background fault.Fault
-	condition  string
+	// acquires is the fault that every client has while acquires are timed.
+	acquires fault.Plan
+	// failure is how the holders fail, and failovers the fault that every client has meanwhile.
+	failure   fault.Effect
+	failovers fault.Plan
+	// condition describes those three.
+	condition string
 }
 
 // The sizes of the faults during the benchmarks. They do not affect the random runs, which draw their own.
@@ -48,8 +54,7 @@ const (
 	// skewTTLs is the difference between the clients' wall clocks, in multiples of the ttl. It is so large that a lock
 	// which compares wall clocks finds even a new lease expired.
 	skewTTLs = 10
-	// partitionDivisor gives the length of a partition, as a fraction of the ttl. A holder must be able to survive it,
-	// because the failover that is timed is the one after its crash.
+	// partitionDivisor gives the length of a partition, as a fraction of the ttl. It is one that a holder survives.
 	partitionDivisor = 4
 	// latency is the delay of each message, about that between two regions of one continent.
 	latency = 20 * time.Millisecond
@@ -59,29 +64,28 @@ const (
 func faultGroups(ttl time.Duration) []faultGroup {
 	skew := skewTTLs * ttl
 	partition := ttl / partitionDivisor
+	skewed := fault.Plan{{Effect: fault.ClockOffset, Amount: int64(skew)}}
+	delayed := fault.Plan{{Effect: fault.Latency, Amount: int64(latency)}}
 	return []faultGroup{{
-		name:       "clock skew",
-		kinds:      []fault.Effect{fault.ClockOffset, fault.ClockRate, fault.ClockJump},
-		background: fault.Fault{Effect: fault.ClockOffset, Amount: int64(skew)},
-		condition:  "the clients' wall clocks are " + humanize.Duration(skew) + " apart",
+		name: "clock skew", kinds: fault.Term("clock skew"),
+		acquires: skewed, failure: fault.Crash, failovers: skewed,
+		condition: "the clients' wall clocks are " + humanize.Duration(skew) + " apart, and holders crash",
 	}, {
-		name:       "partitions",
-		kinds:      []fault.Effect{fault.Partition, fault.PartitionRequests, fault.PartitionReplies},
-		background: fault.Fault{Effect: fault.Partition, Duration: partition},
-		condition: fmt.Sprintf("each client is cut off for %s in every %s",
+		name: "partitions", kinds: fault.Term("partitions"),
+		acquires: fault.Plan{{Effect: fault.Partition, Duration: partition}}, failure: fault.Partition,
+		condition: fmt.Sprintf("a client that acquires is cut off for %s in every %s, and holders are cut off for good",
 			humanize.Duration(partition), humanize.Duration(bench.PartitionPeriod*partition)),
 	}, {
-		name:       "latency",
-		kinds:      []fault.Effect{fault.Latency, fault.Jitter},
-		background: fault.Fault{Effect: fault.Latency, Amount: int64(latency)},
-		condition:  "every message is delayed by " + humanize.Duration(latency) + ", each way",
+		name: "latency", kinds: []fault.Effect{fault.Latency, fault.Jitter},
+		acquires: delayed, failure: fault.Crash, failovers: delayed,
+		condition: "every message is delayed by " + humanize.Duration(latency) + " each way, and holders crash",
 	}}
 }
 
-// The table has only medians and maximums, so it needs fewer samples than lockbench takes for a 99th percentile.
+// The table has only medians and maximums, so it needs fewer samples than lockbench takes for its percentiles.
 const (
 	comparedAcquires  = 100
-	comparedFailovers = 30
+	comparedFailovers = 3 * bench.DefaultParallel
 )
 
 // backends returns the names in --backend. A value that begins with tcp:// is one backend, which may have several servers.
@@ -273,13 +277,12 @@ func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group fa
 		row.Notes = []string{"not timed: " + err.Error()}
 		return row
 	}
-	faults := []fault.Plan{{group.background}}
 	acquire, err := bench.Acquire(ctx, bench.AcquireConfig{
-		Target: target, Faults: faults, Cases: []bench.Case{bench.Uncontended}, Samples: comparedAcquires,
+		Target: target, Faults: []fault.Plan{group.acquires}, Cases: []bench.Case{bench.Uncontended}, Samples: comparedAcquires, Cost: true,
 	})
 	row.Acquire = timesOf(row, "acquire", acquire, err)
 	failover, err := bench.Failover(ctx, bench.FailoverConfig{
-		Target: target, Faults: faults, Failures: []fault.Effect{fault.Crash}, Samples: comparedFailovers,
+		Target: target, Faults: []fault.Plan{group.failovers}, Failures: []fault.Effect{group.failure}, Samples: comparedFailovers,
 	})
 	row.Failover = timesOf(row, "failover", failover, err)
 	// A benchmark counts every overlap, as if the lock told its holder when the lease expires. For a lock that was not
@@ -311,9 +314,9 @@ func timesOf(row *report.Row, name string, r *result.Result, err error) report.T
 	if cell.Remark != "" {
 		row.Notes = append(row.Notes, fmt.Sprintf("%s under %s: %s", name, row.Faults, cell.Remark))
 	}
-	samples := cell.Distribution()
+	d := cell.Distribution()
 	return report.Times{
-		Samples: samples.Count, Median: time.Duration(cell.Value(result.MedianName)), Max: time.Duration(samples.Max),
-		Overloaded: cell.Overloaded,
+		Samples: d.Samples, Plot: benchreport.PlotSamples(d), Overloaded: cell.Overloaded,
+		Requests: int(math.Round(cell.Value(result.RequestsPerGrantName) * float64(d.Count))),
 	}
 }
