@@ -54,12 +54,12 @@
 //	              in wall time: store_ops_per_second, x_real_time; in CPU time:
 //	              core_seconds, store_ops_per_core_second, x_real_time_per_core
 //	latency       uncontended, uncontended_healed, contended, hand_off, failover:
-//	              count, p50_ns, p90_ns, p99_ns, max_ns
+//	              count, max_ns and, with enough samples, p50_ns, p90_ns and p99_ns
 //
 // A run in a comparison of stores ([Comparison]) also has:
 //
 //	comparison    faults: the name of the group; condition: the fault during the benchmarks;
-//	              acquire, failover: samples, median_ns, max_ns, overloaded
+//	              acquire, failover: samples, median_ns, max_ns, requests_per_grant, overloaded
 //
 // Probes add:
 //

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/stats"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -106,10 +107,16 @@ func (d *randomData) speed(s *search.Summary) string {
 }
 
 func (d *randomData) latencies(ttl time.Duration) table {
-	t := table{Title: "latency, faults included", Header: []string{"", "count", "p50", "p90", "p99", "max"}}
+	t := table{Title: "latency, faults included", Header: []string{"", "count", "p50", "p90", "p99", "max"}, detail: true}
 	add := func(name, key string, show func(time.Duration) string) {
+		percentile := func(p *time.Duration) string {
+			if p == nil {
+				return "-"
+			}
+			return show(*p)
+		}
 		if q := d.Latency[key]; q.Count > 0 {
-			t.add(name, humanize.Count(q.Count), show(q.P50), show(q.P90), show(q.P99), show(q.Max))
+			t.add(name, humanize.Count(q.Count), percentile(q.P50), percentile(q.P90), percentile(q.P99), show(q.Max))
 		}
 	}
 	add("acquire, uncontended", "uncontended", humanize.Duration)
@@ -123,12 +130,13 @@ func (d *randomData) latencies(ttl time.Duration) table {
 }
 
 // quantiles summarizes a set of durations. Percentiles have three significant digits; Max is exact.
+// A percentile is nil if the samples are too few for it.
 type quantiles struct {
-	Count int           `json:"count"`
-	P50   time.Duration `json:"p50_ns"`
-	P90   time.Duration `json:"p90_ns"`
-	P99   time.Duration `json:"p99_ns"`
-	Max   time.Duration `json:"max_ns"`
+	Count int            `json:"count"`
+	P50   *time.Duration `json:"p50_ns,omitempty"`
+	P90   *time.Duration `json:"p90_ns,omitempty"`
+	P99   *time.Duration `json:"p99_ns,omitempty"`
+	Max   time.Duration  `json:"max_ns"`
 }
 
 // maxSample is the upper limit of a histogram; longer samples are clamped to it.
@@ -145,7 +153,12 @@ func quantilesOf(samples search.Histogram) quantiles {
 		// It cannot fail: the value is in the range of the histogram.
 		_ = h.RecordValues(min(int64(d), maxSample), int64(n))
 	}
-	at := func(p float64) time.Duration { return min(time.Duration(h.ValueAtQuantile(p)), q.Max) }
+	at := func(percent float64) *time.Duration {
+		if !stats.Supports(q.Count, percent/100) {
+			return nil
+		}
+		return new(min(time.Duration(h.ValueAtQuantile(percent)), q.Max))
+	}
 	q.P50, q.P90, q.P99 = at(50), at(90), at(99)
 	return q
 }

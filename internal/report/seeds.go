@@ -179,10 +179,21 @@ var propertyGroups = []struct {
 	heading string
 }{{verdict.Rule, "rules"}, {verdict.Promise, "promises"}, {verdict.Oracle, "oracle"}}
 
-// addProperties adds the properties as checks, as a brief table of their names by group and result, and as a detailed
-// table for each group. The oracle of the reference lock is only in the detailed table, unless it has failed.
+// ruleMeanings says in a few words what it means that a rule held.
+var ruleMeanings = map[string]string{
+	verdict.MutualExclusion:  "the lock never had too many holders",
+	verdict.LossNotification: "a holder that lost its lease knew in time",
+	verdict.LeaseRetention:   "no lease ended too early",
+	verdict.Progress:         "a free lock was granted once the faults had ended",
+	verdict.Termination:      "every call returned in time",
+}
+
+// addProperties adds the properties as checks, and as a detailed table for each group. The summary gets a table
+// of those that did not hold, and one that explains the rules that did. The oracle of the reference lock is only
+// in the detailed table, unless it has failed.
 func (v *view) addProperties(properties []verdict.Property) {
-	brief := table{brief: true}
+	others, held := table{brief: true}, table{Title: "rules that held", brief: true}
+	promises := 0
 	for _, group := range propertyGroups {
 		detailed := table{Title: group.heading, detail: true}
 		for _, p := range properties {
@@ -190,16 +201,27 @@ func (v *view) addProperties(properties []verdict.Property) {
 				continue
 			}
 			detailed.add(p.Name, propertyLabel(p), propertyDetail(p))
-			if p.Basis != verdict.Oracle || p.Verdict == verdict.Violation || p.Verdict == verdict.Unknown {
-				v.Checks = append(v.Checks, propertyCheck(p, group.heading))
-				brief.addProperty(p, group.heading)
+			if p.Basis == verdict.Oracle && p.Verdict != verdict.Violation && p.Verdict != verdict.Unknown {
+				continue
+			}
+			v.Checks = append(v.Checks, propertyCheck(p, group.heading))
+			switch {
+			case propertyLabel(p) != verdict.OK.String():
+				others.addProperty(p, group.heading)
+			case group.basis == verdict.Rule:
+				held.add(p.Name, ruleMeanings[p.Name])
+			default:
+				promises++
 			}
 		}
 		if len(detailed.Rows) > 0 {
 			v.Tables = append(v.Tables, detailed)
 		}
 	}
-	v.Tables = append(v.Tables, brief)
+	if promises > 0 {
+		held.add("promises", humanize.Count(promises)+" of the lock's own; the report names them")
+	}
+	v.Tables = append(v.Tables, others, held)
 }
 
 func propertyDetail(p verdict.Property) string { return p.Detail + " (" + p.Counts() + ")" }

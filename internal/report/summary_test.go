@@ -3,6 +3,7 @@ package report
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -42,8 +43,26 @@ func TestSummaryFitsOnScreen(t *testing.T) {
 		t.Errorf("%d lines:\n%s", lines, got)
 	}
 	for _, p := range everyProperty(verdict.OK).Properties {
-		if !p.Informational && !strings.Contains(got, p.Name) {
-			t.Errorf("%s is not named:\n%s", p.Name, got)
+		if p.Basis == verdict.Rule && !regexp.MustCompile(p.Name+` +\w+ \w`).MatchString(got) {
+			t.Errorf("%s is not explained:\n%s", p.Name, got)
+		}
+	}
+}
+
+func TestSummaryNamesWhatDidNotHold(t *testing.T) {
+	got := summarized(t, Section{Summary: everyProperty(verdict.Unknown)})
+	for _, p := range everyProperty(verdict.Unknown).Properties {
+		if !p.Informational && !strings.Contains(got, p.Name) || strings.Contains(got, "held") {
+			t.Errorf("%s is not named, or is said to have held:\n%s", p.Name, got)
+		}
+	}
+}
+
+func TestPercentileNeedsEnoughSamples(t *testing.T) {
+	for n, want := range map[int][3]bool{3: {}, 6: {true}, 367: {true, true}, 368: {true, true, true}} {
+		q := quantilesOf(search.Histogram{Counts: map[time.Duration]int{time.Second: n}, Max: time.Second})
+		if got := [3]bool{q.P50 != nil, q.P90 != nil, q.P99 != nil}; got != want {
+			t.Errorf("of %d samples, p50, p90 and p99 are given: %v, want %v", n, got, want)
 		}
 	}
 }
