@@ -32,23 +32,37 @@ measure() {
 	reported "$work/lockbench" "$@" --out "$out" && rm "$out/result.bench"
 }
 
-# headline: the output of the README's command, with a heading.
+# headline: the output of the README's command, and the samples of each row.
 headline() {
-	mkdir -p "$work/new"
-	cd "$work"
 	command="locksim run --backend nats,dynamodb,kubernetes"
-	reported ./$command >table || { cd "$root" && return 1; }
-	cd "$root"
+	(cd "$work" && reported ./$command >table) || return 1
+	mkdir -p "$work/new/headline"
 	cat >"$work/new/headline.md" <<END
 # The reference lock on three stores, under faults
 
 This is the output of \`$command\` on $(date +%F), at commit $(git rev-parse --short=8 HEAD).
 It took $(($(date +%s) - begun)) s on $(nproc) cores, which the clients and the server share. \`results/make.sh headline\` writes this page.
+[recompute.py](recompute.py) computes every figure again from the samples below, and uses none of Lockproof's code.
 
 \`\`\`text
 $(cat "$work/table")
 \`\`\`
 END
+	for store in nats dynamodb kubernetes; do
+		for faults in "clock skew" partitions latency; do
+			row=$store-$(echo "$faults" | tr ' ' -)
+			mkdir "$work/new/headline/$row" &&
+				cp "$work"/runs/*/"$row"/samples.csv "$work"/runs/*/"$row"/*.svg "$work/new/headline/$row" || return 1
+			cat >>"$work/new/headline.md" <<END
+
+## $store $faults
+
+<img src="headline/$row/acquire.svg" alt="The acquires" width="360"> <img src="headline/$row/failover.svg" alt="The failovers" width="360">
+
+[All samples](headline/$row/samples.csv)
+END
+		done
+	done
 }
 
 # redisson: tunes the adapter in adapters/libraries, with the flags that keep a dozen JVMs small.
@@ -87,7 +101,7 @@ make_one() {
 	acquire-nats) measure acquire --clients 2,8,64 ;;
 	acquire-*) measure acquire --backend "${name#acquire-}" ;;
 	failover-nats) measure failover --failures crash,partition,partition-replies,pause ;;
-	failover-latency) measure failover --failures crash --latency 0,50ms,150ms --duration 2m ;;
+	failover-latency) measure failover --failures crash --latency 0,50ms,150ms ;;
 	peers-kubernetes) client_go peers --subject 'exec:client-go/adapter --defaults' ;;
 	peers-*) measure peers --backend "${name#peers-}" ;;
 	killed-job) killed_job ;;
@@ -103,10 +117,10 @@ for name in "$@"; do
 	else
 		echo "$name: not made:" && tail "$work/log"
 		missing="$missing $name"
-		rm -rf "${work:?}/new/lockbench/$name"
+		rm -rf "${work:?}/new/lockbench/$name" "${work:?}/new/$name" "${work:?}/new/$name.md"
 	fi
 done
-for made in "$work"/new/headline.md "$work"/new/lockbench/*; do
+for made in "$work"/new/headline* "$work"/new/lockbench/*; do
 	[ -e "$made" ] || continue
 	to=results/${made#"$work"/new/}
 	rm -rf "$to"

@@ -13,7 +13,7 @@ type figure struct{ guide, phrase, dir, source string }
 var figures = []figure{
 	{"benchmark", "tries each kind 30 times", "internal/workload/bench", "finalOutages = 30"},
 	{"benchmark", "stalled for a tenth of the time", "internal/workload/bench", "maxStalledShare = 0.1"},
-	{"benchmark", "A p99 needs 368 samples", "internal/workload/bench/result", "tailProbability = 0.025"},
+	{"benchmark", "A p99 needs 368 samples", "internal/stats", "TailProbability = 0.025"},
 	{"fast-forward", "in three tries", "internal/workload", "Attempts = 3"},
 	{"lockrun", "This can take 5 seconds", "cmd/lockrun", "maxRenewEvery = 5 * time.Second"},
 	{"lockrun", "that ttl is at most 30 seconds", "lock", "maxPace = 30 * time.Second"},
