@@ -15,8 +15,8 @@ import (
 )
 
 // Visualize writes porcupine's visualization of the named lock to w, as a self-contained HTML page.
-// The page shows the holds around the gravest conflict in the history. A conflict is one of the
-// following, the gravest first:
+// The page opens at the gravest conflict in the history, and has the holds around it. A conflict is
+// one of the following, the gravest first:
 //
 //   - a violation of mutual exclusion;
 //   - an overlap that has an excuse, such as a lease that expired during a pause;

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -54,6 +55,18 @@ func TestVisualizeShowsTheConflict(t *testing.T) {
 		if err := Visualize(new(strings.Builder), p, events("%s", text), "a"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestVisualizeOpensAtTheConflict(t *testing.T) {
+	p, h := historytest.Parse("acquire c0 1-2; acquire c1 3-4")
+	var page strings.Builder
+	if err := Visualize(&page, p, h, "a"); err != nil {
+		t.Fatal(err)
+	}
+	// Porcupine must have drawn the page, and armed its link, before the link is followed.
+	if !regexp.MustCompile(`(?s)id="jump-link".*render\(data\).*'#jump-link'\)\.dispatchEvent.*</body>`).MatchString(page.String()) {
+		t.Error("the page does not follow its link to the first error")
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"io"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -302,8 +303,8 @@ func (s *search) withBudget(spec porcupine.Model, operations int) (_ porcupine.M
 	return spec, exhausted
 }
 
-// Visualize writes porcupine's visualization as a self-contained HTML page. The page shows the
-// given conflict, which is a result of [Conflict], and the holds around it. If the conflict is
+// Visualize writes porcupine's visualization as a self-contained HTML page. The page opens at the
+// given conflict, which is a result of [Conflict], and has the holds around it. If the conflict is
 // empty, the page shows the first holds. There must be at least one hold. The end parameter is the
 // time at which the run ended. Operations that go on after that time are cut off there.
 func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration) error {
@@ -331,5 +332,15 @@ func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration)
 	// holds.
 	limited, _ := (&search{ctx: context.Background(), left: callSteps}).withBudget(spec, len(ops))
 	_, info := porcupine.CheckOperationsVerbose(limited, ops, 0)
-	return porcupine.Visualize(spec, info, w)
+	var page strings.Builder
+	if err := porcupine.Visualize(spec, info, &page); err != nil {
+		return err
+	}
+	const bodyEnd = "</body>" // porcupine escapes any in its data
+	_, err := io.WriteString(w, strings.Replace(page.String(), bodyEnd, jumpToConflict+bodyEnd, 1))
+	return err
 }
+
+// jumpToConflict follows the link "jump to first error" of porcupine's page, which would otherwise open
+// several screens to the left of the conflict. The link does nothing if there is no conflict.
+const jumpToConflict = `<script>document.querySelector('#jump-link').dispatchEvent(new Event('click'))</script>`
