@@ -25,6 +25,8 @@ type Result struct {
 	Seeded bool
 	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
 	SubjectDigest string
+	// Model names the library that the subject is a model of, if it is one; see subjects.Subject.Model.
+	Model string
 	// Server is the name and version of the server.
 	Server string
 	// Params has what the checker must know besides the events, such as the ttl, the lock's

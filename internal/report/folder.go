@@ -25,7 +25,8 @@ var ErrOtherRun = errors.New("folder is in use")
 const undecidedFolder = "undecided"
 
 // WriteFolder writes the run folder of a section: the record of its sample, or a numbered folder for each finding of
-// its probes and one for the first undecided probe, and then the section in each format.
+// its probes and one for the first undecided probe, and then the section in each format. A race also
+// has a folder for its corrected protocol.
 //
 // It works atomically, by renaming a temporary directory to dir. If the disk is full, the folder has the files that
 // fit, and Missing names the others. On error there is no folder, and the error names the path that could not be
@@ -74,6 +75,11 @@ func (s *Section) fill(temp string) error {
 	}
 	if r := s.undecidedProbe(); r != nil {
 		if err := f.fillSubfolder(temp, undecidedFolder, &Section{Result: r, Rerun: s.Rerun}); err != nil {
+			return err
+		}
+	}
+	if c := s.corrected(); c != nil {
+		if err := f.fillSubfolder(temp, correctedFolder, c); err != nil {
 			return err
 		}
 	}

@@ -96,7 +96,7 @@ func (t *timeline) frame(f finding.Finding, limit int) (events []*history.Event)
 		t.Notes = append(t.Notes, fmt.Sprintf("Only %s to %s is drawn; %s has all.", story.Time(t.Drawn.From), story.Time(t.Drawn.To), HistoryFile))
 	}
 	ttl := cmp.Or(r.Params.TTL, t.Drawn.To)
-	from, to := time.Duration(0), 20*ttl
+	from, to := time.Duration(0), cmp.Or(f.Symptom.At, 20*ttl)
 	if f.Symptom.Kind != "" {
 		from, to = f.Interval()
 		t.Symptom = &interval{f.Symptom.At, min(to, f.Symptom.At+f.Symptom.Size)}

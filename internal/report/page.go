@@ -35,6 +35,7 @@ const (
 type page struct {
 	*view
 	Cards         []card
+	Corrected     *page
 	Details       []table
 	Map           *probeMap
 	Scenario      string
@@ -53,20 +54,28 @@ type card struct {
 }
 
 // HTML writes a section as a single self-contained page. It writes nothing if the template fails.
-func HTML(w io.Writer, s Section) error {
+func HTML(w io.Writer, s Section) error { return renderPage(w, "run", newPage(s)) }
+
+func newPage(s Section) *page {
 	v := s.view()
 	p := &page{view: v, Details: v.tables(true), Map: newProbeMap(v), Visualization: s.Folder.path(VisualizationFile) != "", CSS: pageCSS, JS: pageJS}
 	for i := range v.Findings {
 		p.addCard(&v.Findings[i])
 	}
-	if r := v.Sample; r != nil && len(v.Findings) == 0 {
-		p.addCard(&entry{Finding: finding.Finding{Run: r}, Replay: v.Replay})
+	if v.Sample != nil && len(v.Findings) == 0 {
+		p.addCard(&entry{Finding: v.passed, Replay: v.Replay})
 	}
 	if r := v.Sample; r != nil && r.Scenario.Subject != "" {
 		text, _ := r.Scenario.Encode() // the page can do without it
 		p.Scenario = string(text)
 	}
-	return renderPage(w, "run", p)
+	if c := s.corrected(); c != nil {
+		p.Corrected = newPage(*c)
+		for _, card := range p.Corrected.Cards {
+			card.Folder = correctedFolder // its links are followed from this page
+		}
+	}
+	return p
 }
 
 // renderPage writes the page of the named template. It writes nothing if the template fails.

@@ -39,6 +39,7 @@ const verdictSchema = "lockproof.verdict/v1"
 type verdictFile struct {
 	Schema      string            `json:"schema"`
 	Subject     string            `json:"subject_sha256,omitempty"`
+	Model       string            `json:"model_of,omitempty"`
 	Server      string            `json:"server,omitempty"`
 	TraceHash   string            `json:"trace_hash,omitempty"`
 	Interrupted bool              `json:"interrupted,omitempty"`
@@ -48,7 +49,7 @@ type verdictFile struct {
 }
 
 func verdictOf(r *executor.Result) verdictFile {
-	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, Server: r.Server,
+	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, Model: r.Model, Server: r.Server,
 		TraceHash: hexHash(r.TraceHash), Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
 	if r.Outcome != nil {
 		outcome := *r.Outcome
@@ -100,7 +101,7 @@ func ReadRecord(dir string, r *executor.Result) (err error) {
 	if err != nil {
 		return err
 	}
-	r.SubjectDigest, r.Server, r.Interrupted = v.Subject, v.Server, v.Interrupted
+	r.SubjectDigest, r.Model, r.Server, r.Interrupted = v.Subject, v.Model, v.Server, v.Interrupted
 	r.Counters, r.Outcome, r.Verdict = v.Counters, v.Outcome, v.Verdict
 	if r.TraceHash, err = strconv.ParseUint(cmp.Or(v.TraceHash, "0"), 16, 64); err != nil {
 		return fmt.Errorf("%s: trace hash %q is not a 64-bit hexadecimal number", path, v.TraceHash)

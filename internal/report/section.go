@@ -1,22 +1,25 @@
 package report
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strconv"
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/races"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Section is one section of a report: many seeds, one run or probe, or the probes of a lock.
-// Exactly one of Summary, Result, Probes and NotRun is set.
+// Section is one section of a report: many seeds, one run or probe, the probes of a lock, or a known race.
+// Exactly one of Summary, Result, Probes, Race and NotRun is set.
 type Section struct {
 	Summary *search.Summary
 	Result  *executor.Result
 	Probes  *explore.Summary
+	Race    *races.Result
 	NotRun  *NotRun
 	// Folder is the section's run folder, if it has one. Findings are replayed from there.
 	Folder Folder
@@ -31,6 +34,8 @@ type Section struct {
 	Repeat string
 	// Row is set if the section is a run in a comparison of stores.
 	Row *Row
+	// corrects is set if Result is the run of a race's corrected protocol.
+	corrects *races.Result
 }
 
 // NotRun describes a section that could not be run or was interrupted before it had a result.
@@ -61,7 +66,10 @@ func (f *Folder) path(elem ...string) string {
 // Sample returns the run that the section's folder records: the first failure, else the first undecided run, else
 // the first seed. It returns nil for the probes of a lock, whose findings each have a folder.
 func (s Section) Sample() *executor.Result {
-	if s.Summary == nil {
+	switch {
+	case s.Race != nil:
+		return s.Race.Run
+	case s.Summary == nil:
 		return s.Result
 	}
 	return append(slices.Concat(s.Summary.Failures, s.Summary.Undecided), s.Summary.Sample)[0]
@@ -86,6 +94,10 @@ func (s Section) view() *view {
 	switch {
 	case s.NotRun != nil:
 		v = s.NotRun.view()
+	case s.Race != nil:
+		v = raceView(s.Race)
+	case s.corrects != nil:
+		v = correctedView(s.corrects)
 	case s.Probes != nil:
 		v = probesView(s.Probes)
 		if r, record := s.undecidedProbe(), s.Folder.path(undecidedFolder, HistoryFile); r != nil && record != "" {
@@ -109,9 +121,12 @@ func (s Section) view() *view {
 		s.Row.addTo(v)
 	}
 	v.Sample, v.Repeat, v.Outcome = s.Sample(), s.Repeat, clean(v.Outcome)
+	if r := cmp.Or(append([]*executor.Result{v.Sample}, v.Probes...)...); r != nil && r.Model != "" {
+		v.Warnings = slices.Insert(v.Warnings, 0, "This is our model of "+r.Model+", not the library itself.")
+	}
 	v.Warnings, v.Notes, v.NotTested = cleanAll(v.Warnings), cleanAll(v.Notes), cleanAll(slices.Concat(v.NotTested, s.NotTested))
 	if v.Sample != nil {
-		v.Replay = s.replay(v.Sample, ".")
+		v.Replay, v.passed.Run = s.replay(v.Sample, "."), v.Sample
 	}
 	for i := range v.Findings {
 		s.locate(&v.Findings[i], i+1)

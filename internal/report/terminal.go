@@ -24,8 +24,6 @@ type TerminalOptions struct {
 	Width int
 	// Verbose prints every finding with a longer story, and the details of every property.
 	Verbose bool
-	// FindingsOnly leaves out the verdict and the tables.
-	FindingsOnly bool
 	// Told lists the findings that [Tell] has written. They are listed without their stories.
 	Told []finding.Finding
 }
@@ -106,25 +104,29 @@ func (t *terminal) headline(v *view) {
 
 func (t *terminal) section(s Section) {
 	v := s.view()
-	if t.FindingsOnly {
-		v.Tables = nil
-	} else {
-		t.headline(v)
+	t.view(v)
+	if c := s.corrected(); c != nil {
+		t.view(c.view())
 	}
+	t.unwrapped("report: ", s.Folder.path(ReportFile))
+	t.unwrapped("repeat: ", v.Repeat)
+	t.blank()
+}
+
+func (t *terminal) view(v *view) {
+	t.headline(v)
 	for i := range v.Findings {
 		e := &v.Findings[i]
 		t.finding(e, t.Verbose || v.features(e) && !t.storyWritten(e.Finding))
 	}
 	if len(v.Findings) == 0 && v.probing != nil && v.Sample != nil {
-		t.story(finding.Finding{Run: v.Sample})
+		t.story(v.passed)
+		t.wrapped(indent, v.passed.Advice)
 		t.blank()
 	}
 	for _, table := range v.tables(t.Verbose) {
 		t.table(table)
 	}
-	t.unwrapped("report: ", s.Folder.path(ReportFile))
-	t.unwrapped("repeat: ", v.Repeat)
-	t.blank()
 }
 
 // storyWritten reports whether the story of f has been written. It may have been written before f had

@@ -29,6 +29,8 @@ type view struct {
 	// Sample is the run that stands for the section, or nil. Replay is the command that repeats it.
 	Sample *executor.Result
 	Replay string
+	// passed stands in for a finding if Sample is shown without one.
+	passed finding.Finding
 	// Probes are the probes of a section that has many.
 	Probes []*executor.Result
 	// One of these has the numbers behind Tables.

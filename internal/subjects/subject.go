@@ -26,6 +26,9 @@ type Subject struct {
 	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex, or one
 	// for each member. It is empty for a subject that is linked into this program.
 	Digest string
+	// Model is set if the subject is our model of a library's protocol. It names the library and its
+	// version, so that no result is taken for one of the library itself.
+	Model string
 	// Breaks names the property that the subject is expected to violate.
 	Breaks string
 	// Guarantees, if set, returns the test oracle of the reference lock for the given settings.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore/races"
 	"github.com/lockproof/lockproof/internal/servers/sdk"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
@@ -52,25 +52,16 @@ func TestInterruptBeforeStartCleansUp(t *testing.T) {
 func TestNATSGetPutRace(t *testing.T) {
 	liveTest(t)
 	t.Setenv("NATS_URL", "")
-	race, err := search.FindRepro("nats-get-put")
+	race, _ := races.Find("nats-get-put")
+	r, err := race.Play(t.Context(), race.Server, sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The race as it is, in a shorter run.
-	race.Live.TTL, race.Live.RenewEvery, race.Live.RequestTimeout = scenario.Duration(time.Second), scenario.Duration(300*time.Millisecond), scenario.Duration(300*time.Millisecond)
-	race.Live.Duration = scenario.Duration(2 * time.Second)
-	for i := range race.Live.Plan {
-		race.Live.Plan[i].Duration = race.Live.Duration.D()
+	if !r.Occurred() {
+		t.Errorf("the race did not occur: %+v", r.Run.Verdict.Symptoms)
 	}
-	shown, err := race.RunLive(t.Context(), sdk.All()...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if shown == nil {
-		t.Skip("the race did not show this time; run the test again")
-	}
-	if len(shown.Requests) == 0 {
-		t.Error("nothing tells how it went")
+	if c := r.Corrected; c.Outcome.Status != executor.ProbeOK {
+		t.Errorf("the correction is %s: %s: %+v", c.Outcome.Status, c.Outcome.Reason, c.Verdict.Symptoms)
 	}
 }
 

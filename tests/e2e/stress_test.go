@@ -20,7 +20,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/servers/sdk"
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -246,16 +245,26 @@ func addLatency(s *scenario.Scenario) {
 	}
 }
 
+// contendedNATSLock returns a scenario in which two clients soon read that there is no holder, and both
+// write. Latency widens the gap between a read and its write.
+func contendedNATSLock() scenario.Scenario {
+	ms := scenario.Duration(time.Millisecond)
+	s := scenario.Scenario{
+		Subject: "natslock", Backend: "nats", Clients: 6, TTL: 3000 * ms, PollEvery: 20 * ms, Duration: 6000 * ms, LivenessTTLs: 3,
+		Workload: scenario.Workload{HoldMax: 300 * ms, ThinkMax: 100 * ms, EffectEvery: 50 * ms},
+	}.WithDefaults()
+	for i := range s.Clients {
+		s.Plan = append(s.Plan, fault.Fault{Effect: fault.Latency, Target: i, Duration: s.Duration.D(), Amount: int64(5 * ms)})
+	}
+	return s
+}
+
 // Real bugs must still be found on an overloaded host.
 func TestStressBrokenLocks(t *testing.T) {
 	liveTest(t)
 	_, duration, _ := stressSettings(t)
 	keepBusy(t, 2*runtime.NumCPU())
 	first := firstSeed(t)
-	race, err := search.FindRepro("nats-get-put")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, c := range []struct {
 		subject, backend, faults string
 		ttl                      time.Duration
@@ -268,7 +277,7 @@ func TestStressBrokenLocks(t *testing.T) {
 		t.Run(c.subject, func(t *testing.T) {
 			const tries = 12 // one is enough on an idle host
 			for seed := first; seed < first+tries; seed++ {
-				s := race.Live
+				s := contendedNATSLock()
 				if s.Seed = seed; c.subject != s.Subject {
 					s = stressScenario(t, c.backend, c.subject, c.faults, c.ttl, duration, seed)
 					s.Workload.Abandon = 500 // takeovers are where they are wrong

@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/explore/races"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 )
@@ -59,7 +59,7 @@ func completeList(names []string, suffix string) cobra.CompletionFunc {
 
 func raceNames() []string {
 	var names []string
-	for _, r := range search.Repros() {
+	for _, r := range races.All() {
 		names = append(names, r.Name)
 	}
 	return names

@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/servers/local"
@@ -279,4 +280,9 @@ func doctorResult(ctx context.Context, all []diagnosis) error {
 func isRequired(name string) bool {
 	k, err := backend.Find(lookup.Live(), name)
 	return err == nil && (require.Required(name) || k.Server != "" && require.Required(k.Server))
+}
+
+// indented wraps text, and indents it by two columns.
+func indented(text string) string {
+	return "  " + strings.ReplaceAll(humanize.Wrap(text, cli.Width-2), "\n", "\n  ")
 }

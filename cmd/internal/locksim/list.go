@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/explore/races"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -143,8 +143,8 @@ func listWorkload(selfTest bool) string {
 
 func listRaces() string {
 	t := table{{"name", "description"}}
-	for _, r := range search.Repros() {
-		t.add(r.Name, r.Summary)
+	for _, r := range races.All() {
+		t.add(r.Name, "model of "+r.Subject.Model+": "+r.Summary)
 	}
 	return t.format(1)
 }

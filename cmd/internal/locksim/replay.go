@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/races"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/workload/random"
@@ -42,8 +43,9 @@ repeated exactly; replay runs the same scenario again.
 
 The replay of a probe prints its steps, and exits with 0 for a limitation.
 
-A race from locksim list races is shown step by step: its smallest simulated
-run, and then the same race on a real server if it needs no faults.`,
+A race from locksim list races is a short script for our model of a library. It
+is shown step by step, in the simulator. For some races, a corrected protocol
+then plays the same script. nats-get-put also runs on a real server.`,
 		Example: `  locksim replay runs/natslock-sim-2
   locksim replay runs/natslock-sim-6 --shrink --out small
   locksim replay nats-get-put`,
@@ -61,8 +63,8 @@ run, and then the same race on a real server if it needs no faults.`,
 
 func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) && path != stdinPath {
-		race, err := search.FindRepro(path)
-		if err != nil {
+		race, ok := races.Find(path)
+		if !ok {
 			return fmt.Errorf("%s: no such file or directory, nor a race in locksim list races", path)
 		}
 		return showRace(cmd, race, &f.output)

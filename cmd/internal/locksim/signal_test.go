@@ -151,7 +151,7 @@ func TestSignalDuringRun(t *testing.T) {
 	}{
 		{"live run", []string{"run", "--backend", "nats", "--duration", "1h", "--json", "result.json"}, []int{exitUnknown}, true, "mutual-exclusion"},
 		{"default run", []string{"run"}, []int{exitUnknown}, true, "mutual-exclusion"},
-		{"race", []string{"replay", "nats-get-put"}, []int{exitViolation, exitUnknown}, true, "In the simulator"},
+		{"race", []string{"replay", "nats-get-put"}, []int{exitViolation, exitUnknown}, true, "on the simulator"},
 		{"sweep", []string{"run", "--seeds", "100000000", "--out", "found"}, []int{exitUnknown}, false, "mutual-exclusion"},
 		{"failing sweep", []string{"run", "--seeds", "100000000", "--subject", "natslock"}, []int{exitViolation}, false, "VIOLATION"},
 		{"long seed", []string{"run", "--seed", "1", "--duration", "720h", "--ttl", "30ms", "--faults", "none"}, []int{exitUnknown}, false, ""},

@@ -59,6 +59,10 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 		},
 		Members: []subjects.Subject{a, b},
 		Digest:  a.Digest + b.Digest,
+		Model:   cmp.Or(a.Model, b.Model),
+	}
+	if b.Model != "" && b.Model != s.Model {
+		s.Model += " and of " + b.Model
 	}
 	s.Promises = func(set subject.Settings) history.Promises {
 		if claimAlike(a, b, set) {

@@ -5,7 +5,6 @@
 //   - A campaign can be split among processes with [Campaign.RunShard] and [Campaign.Merge] (shard.go,
 //     merge.go).
 //   - [Shrink] and [Summary.Shrink] reduce failing runs to small counterexamples (shrink.go).
-//   - [Repros] lists known races in published locks, and reproduces them (repro.go).
 //
 // # Terms
 //

@@ -44,7 +44,7 @@ const (
 func Shrink(ctx context.Context, subject subjects.Subject, r *executor.Result) (*executor.Result, error) {
 	ctx, cancel := withShrinkLimit(ctx)
 	defer cancel()
-	return shrink(ctx, subject, r, shrinkOptions{planRuns: shrinkBudget})
+	return shrink(ctx, subject, r, shrinkBudget)
 }
 
 // Shrink shrinks the first run of each of the first few mechanisms of a simulated campaign, as the
@@ -75,7 +75,7 @@ func (s *Summary) Shrink(ctx context.Context, subject subjects.Subject, show fun
 func (s *Summary) shrinkMechanisms(ctx context.Context, subject subjects.Subject) (err error) {
 	for i := 0; i < min(len(s.Mechanisms), maxFailures) && err == nil; i++ {
 		m := &s.Mechanisms[i]
-		m.Shrunk, err = shrink(ctx, subject, m.Run, shrinkOptions{planRuns: campaignShrinkBudget})
+		m.Shrunk, err = shrink(ctx, subject, m.Run, campaignShrinkBudget)
 		if i == 0 || len(m.Shrunk.Scenario.Plan) < len(s.Failures[0].Scenario.Plan) {
 			s.Failures[0] = m.Shrunk
 		}
@@ -94,17 +94,9 @@ func withShrinkLimit(ctx context.Context) (context.Context, context.CancelFunc) 
 	}
 }
 
-type shrinkOptions struct {
-	// planRuns is the greatest number of runs to spend on shrinking the plan, which is the list of
-	// faults.
-	planRuns int
-	// keepFault makes the plan keep at least one fault. It is for reproducing a race that needs a
-	// fault, where a failure without any fault would be a different bug.
-	keepFault bool
-}
-
-// shrink is Shrink with options, and with no time limit but that of ctx.
-func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, opts shrinkOptions) (*executor.Result, error) {
+// shrink is Shrink with no time limit but that of ctx. It spends at most planRuns runs on the plan, which
+// is the list of faults.
+func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, planRuns int) (*executor.Result, error) {
 	if r.Stuck != "" {
 		return r, nil // each candidate that got stuck too would leak a goroutine
 	}
@@ -116,8 +108,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, o
 	// try simulates s, and reports whether it fails in the same way as r. If so, the run becomes
 	// best.
 	try := func(s scenario.Scenario) bool {
-		lacksFault := opts.keepFault && len(s.Plan) == 0
-		if ctx.Err() != nil || lacksFault || s.ValidateFor(subject) != nil {
+		if ctx.Err() != nil || s.ValidateFor(subject) != nil {
 			return false
 		}
 		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))
@@ -140,7 +131,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, o
 	s.Plan = nil
 	if !tryFresh(s, try) {
 		s = best.Scenario
-		s.Plan = s.Plan.Shrink(opts.planRuns, func(p fault.Plan) bool {
+		s.Plan = s.Plan.Shrink(planRuns, func(p fault.Plan) bool {
 			smaller := s
 			smaller.Plan = p
 			return try(smaller)

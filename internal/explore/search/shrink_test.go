@@ -52,7 +52,7 @@ func TestShrinkKeepsViolation(t *testing.T) {
 			r := failing(t, subject, "all")
 			before, _ := r.Scenario.Encode()
 			// No time limit applies, so that the result does not depend on the speed of the host.
-			small, err := shrink(t.Context(), fixture.Subject(t, r.Scenario), r, shrinkOptions{planRuns: shrinkBudget})
+			small, err := shrink(t.Context(), fixture.Subject(t, r.Scenario), r, shrinkBudget)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -78,7 +78,7 @@ func TestShrinkKeepsViolation(t *testing.T) {
 			if subject != broken[0] {
 				return // one subject is enough to test determinism
 			}
-			twin, err := shrink(t.Context(), fixture.Subject(t, r.Scenario), r, shrinkOptions{planRuns: shrinkBudget})
+			twin, err := shrink(t.Context(), fixture.Subject(t, r.Scenario), r, shrinkBudget)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -44,7 +44,7 @@ type excerpt struct {
 func newExcerpt(f finding.Finding) *excerpt {
 	r := f.Run
 	x := &excerpt{Result: r, cited: f.Cited(), to: f.Symptom.At, spans: Spans(&r.Params, r.History), slow: cmp.Or(r.Params.TTL, time.Second) / 10}
-	if f.Symptom.Kind == "" {
+	if f.Symptom.Kind == "" && x.to == 0 {
 		x.to = End(&r.Params, r.History)
 	}
 	x.locks = []string{f.Symptom.Lock}

@@ -26,8 +26,8 @@ type Story struct {
 	Remarks []string
 }
 
-// Of returns the story of a finding, or of its whole run if it has no symptom. Besides the cited events, it has
-// at most limit lines.
+// Of returns the story of a finding, or of its run if it has no symptom. That ends at Symptom.At, if this is set.
+// Besides the cited events, it has at most limit lines.
 func Of(f finding.Finding, limit int) Story {
 	x := newExcerpt(f)
 	lines := slices.Concat(x.requestLines(), x.eventLines())

@@ -14,17 +14,16 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-const docLockSource = "a model of the protocol of doclock at e207442, from its description; not the library itself"
-
 // DocLock returns a model of doclock that uses a new Lock object for each acquire.
 func DocLock() subjects.Subject {
 	return subjects.Subject{
 		Spec: subject.Spec{
 			Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
-			Source: docLockSource, Raw: true, LossSignal: true, Promises: docLockPromises,
+			Raw: true, LossSignal: true, Promises: docLockPromises,
 			Contract: history.Contract{Lease: history.Renewed},
 			New:      func(env subject.Env) (subject.Locker, error) { return &docLocker{env: env}, nil },
 		},
+		Model:  "doclock e207442",
 		Breaks: "mutual-exclusion",
 	}
 }

@@ -20,13 +20,12 @@ func DynamoLock() subjects.Subject {
 	return subjects.Subject{
 		Spec: subject.Spec{
 			Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
-			Source: "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
-			// if a holder is suspended
 			ValueConditions: true, Promises: dynamoLockPromises,
 			Contract: history.Contract{Lease: history.Renewed},
 			New:      func(env subject.Env) (subject.Locker, error) { return newDynamoLocker(env), nil },
 		},
-		Breaks: "mutual-exclusion",
+		Model:  "dynamolock v5 at 6e19a15",
+		Breaks: "mutual-exclusion", // if a holder is suspended
 	}
 }
 

@@ -32,11 +32,11 @@ func lockGate(name, summary, revision string, times gateVersion) subjects.Subjec
 	return subjects.Subject{
 		Spec: subject.Spec{
 			Name: name, Summary: summary,
-			Source:     "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
 			SharedMode: true, LossSignal: true, Promises: lockGatePromises,
 			Contract: history.Contract{Lease: history.Renewed},
 			New:      func(env subject.Env) (subject.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
 		},
+		Model:  "lockgate " + revision,
 		Breaks: "mutual-exclusion",
 	}
 }

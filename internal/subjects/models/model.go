@@ -1,6 +1,7 @@
 // Package models reimplements the protocols of published lock libraries as subjects, so that they
-// can run in the simulator. A model sends the same requests as its library and promises only what
-// the library documents. Begin with [NATSLock], which is the shortest model.
+// can run in the simulator. A model is written from a description of its library. It sends the same
+// requests, and promises only what the library documents. Begin with [NATSLock], which is the
+// shortest model.
 package models
 
 import (

@@ -145,6 +145,7 @@ func TestRequestSequences(t *testing.T) {
 		sequence
 	}{
 		{models.NATSLock(), sequence{"get, put", "get, put", "get, remove", "", "get", polls(9, "get") + "put"}},
+		{models.NATSLockCorrected(), sequence{"get, create", "get, cas", "get, delete", "", "get", polls(9, "get") + "create"}},
 		{models.DocLock(), sequence{"get, put", "get, cas", "remove", "get", "get", polls(49, "get") + "cas"}},
 		{models.DocLockReused(), sequence{"get, put", "get, cas", "remove", "get", "get", polls(49, "get") + "cas"}},
 		{models.DynamoLock(), sequence{"get, put-if", "put-if", "put-if", "", "get", polls(21, "get") + "put-if"}},

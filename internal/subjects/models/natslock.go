@@ -17,7 +17,6 @@ func NATSLock() subjects.Subject {
 		Spec: subject.Spec{
 			Name:       "natslock",
 			Summary:    "natslock v0.1.1: Get, then Put, in a NATS key-value bucket",
-			Source:     "a model of the protocol of natslock v0.1.1, from its description; not the library itself",
 			BucketTTL:  true,
 			LossSignal: true,
 			// A leader is a client: AcquireLead succeeds for every thread that has its id.
@@ -26,8 +25,24 @@ func NATSLock() subjects.Subject {
 			Promises: natslockPromises,
 			New:      func(env subject.Env) (subject.Locker, error) { return newNATSLock(env), nil },
 		},
+		Model:  "natslock v0.1.1",
 		Breaks: "mutual-exclusion",
 	}
+}
+
+// NATSLockCorrected returns the model of natslock with our correction: every write names the revision
+// that was read, and only a write that succeeds gives the lead. Other bugs remain. For example, a
+// holder that is cut off goes on after its record has expired.
+func NATSLockCorrected() subjects.Subject {
+	s := NATSLock()
+	s.Name, s.Summary = "natslock-corrected", "natslock with our correction of its unconditional writes; other bugs remain"
+	s.Model, s.Breaks = s.Model+" with our correction", ""
+	s.New = func(env subject.Env) (subject.Locker, error) {
+		n := newNATSLock(env)
+		n.corrected = true
+		return n, nil
+	}
+	return s
 }
 
 // natslockPromises returns only what the library documents: there is one leader at a time, and none
@@ -50,6 +65,8 @@ func natslockPromises(subject.Settings) history.Promises {
 type natsLocker struct {
 	env subject.Env
 	id  string
+	// corrected selects the protocol of NATSLockCorrected.
+	corrected bool
 }
 
 func newNATSLock(env subject.Env) *natsLocker {
@@ -62,6 +79,9 @@ func (n *natsLocker) acquireLead(ctx context.Context, key string) (bool, error) 
 	ctx, stop := subject.WithTimeout(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := n.env.Store.Get(ctx, key)
+	if n.corrected && (err == nil || errors.Is(err, lock.ErrNotFound)) {
+		return n.replace(ctx, key, rec)
+	}
 	if errors.Is(err, lock.ErrNotFound) {
 		_, _ = n.env.Store.Put(ctx, key, []byte(n.id)) // an error counts as success
 		return true, nil
@@ -82,6 +102,19 @@ func (n *natsLocker) acquireLead(ctx context.Context, key string) (bool, error) 
 	}
 }
 
+// replace is the corrected second half of AcquireLead. It writes the id only if the key is still as it was
+// read. In NATS that is Create if there was no record, and Update otherwise.
+func (n *natsLocker) replace(ctx context.Context, key string, read lock.Record) (bool, error) {
+	if holder := string(read.Value); isID(holder) && holder != n.id {
+		return false, nil
+	}
+	_, err := n.env.Store.CompareAndSwap(ctx, key, read.Revision, []byte(n.id))
+	if errors.Is(err, lock.ErrConflict) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 func (n *natsLocker) releaseLead(ctx context.Context, key string) error {
 	ctx, stop := subject.WithTimeout(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
 	defer stop()
@@ -94,6 +127,9 @@ func (n *natsLocker) releaseLead(ctx context.Context, key string) error {
 	}
 	if string(rec.Value) != n.id {
 		return lock.ErrLost
+	}
+	if n.corrected {
+		return n.env.Store.Delete(ctx, key, rec.Revision)
 	}
 	return n.env.Store.Remove(ctx, key)
 }

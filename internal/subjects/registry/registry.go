@@ -41,7 +41,8 @@ func Variants() []subjects.Subject {
 // Models returns the models of published locks.
 func Models() []subjects.Subject {
 	return []subjects.Subject{
-		models.NATSLock(), models.DocLock(), models.DocLockReused(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
+		models.NATSLock(), models.NATSLockCorrected(), models.DocLock(), models.DocLockReused(),
+		models.DynamoLock(), models.LockGate2020(), models.LockGate(),
 	}
 }
 

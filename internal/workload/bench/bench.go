@@ -96,8 +96,11 @@ func (t Target) Validate() error {
 
 // displayName returns the name by which a result refers to the lock. For a program or an
 // application, that is Subject.Summary, the subject's own description, if there is one. Otherwise
-// it is Subject.Name.
+// it is Subject.Name, marked if the subject is only a model of a library.
 func (t Target) displayName() string {
+	if t.Subject.Model != "" {
+		return t.Subject.Name + " model"
+	}
 	if t.scenario(1).ImpliesProcesses() || t.Subject.Application != nil {
 		return cmp.Or(t.Subject.Summary, t.Subject.Name)
 	}

@@ -22,16 +22,13 @@ import (
 )
 
 // These are some of the values of executor.Result.Cause. The function describeOverwrite builds the
-// others from parts. CauseOverwritten and CauseLateRemoval equal two of the strings that it builds,
-// and are declared so that other packages can test for them.
+// others from parts.
 const (
 	CauseNoWrite      = "a client was granted the lock without a write to its record"
 	CauseEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
 	CauseOverstayed   = "the holder still relied on a lease that it had not renewed for a ttl"
 	CausePaused       = "the holder was paused when its lease ran out, and still relied on it"
 	CauseSuspended    = "the holder was suspended when its lease ran out, and still relied on it"
-	CauseOverwritten  = "the next holder wrote over the record of the holder, without a condition"
-	CauseLateRemoval  = "a late write of a third client removed the record of the holder"
 	CauseStoreExpired = "the store expired the record of the holder"
 	CauseOldRelease   = "the release of an earlier holder freed the lock of the holder"
 )

@@ -1,0 +1,99 @@
+// Package races has the known races of published locks, and plays them. A race is one probe (see
+// package script) of our model of the library (see package models), so nothing is left to chance.
+// Begin with [Race]. The races themselves are in catalog.go.
+package races
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A Race is a way in which a published lock fails.
+type Race struct {
+	// Name identifies the race, such as "nats-get-put".
+	Name string
+	// Summary describes the race in one line, and Explain in a few sentences.
+	Summary, Explain string
+	// Subject is the model that has the race.
+	Subject subjects.Subject
+	// Probe brings the race about. It has no profile, which Play measures.
+	Probe script.Probe
+	// Symptom is the violation that the checker must then find.
+	Symptom verdict.SymptomKind
+	// Correction is nil unless we have a model without the race.
+	Correction *Correction
+	// Server, if set, is the backend of the library's own store, on which the race can be played too.
+	Server string
+}
+
+// A Correction is a change to a protocol that removes a race.
+type Correction struct {
+	// Subject is the model with the change.
+	Subject subjects.Subject
+	// Explain says what was changed, and how the probe then goes.
+	Explain string
+}
+
+// Find returns the race with the given name.
+func Find(name string) (Race, bool) {
+	for _, r := range All() {
+		if r.Name == name {
+			return r, true
+		}
+	}
+	return Race{}, false
+}
+
+// A Result has the runs of a race on one backend.
+type Result struct {
+	Race
+	// Run is that of the model. Corrected is that of its Correction, or nil if it has none.
+	Run, Corrected *executor.Result
+}
+
+// Occurred reports whether the run of the model shows the race.
+func (r *Result) Occurred() bool {
+	return slices.ContainsFunc(r.Run.Verdict.Symptoms, func(s verdict.Symptom) bool {
+		return s.Kind == r.Symptom && s.Grade == verdict.GradeViolation && !s.Undecided
+	})
+}
+
+// Play plays the probe of r with its model, and with the correction. backends must contain the named
+// backend, unless that is scenario.BackendSim. If ctx ends first, Play returns its error.
+func (r Race) Play(ctx context.Context, backendName string, backends ...backend.Kind) (*Result, error) {
+	result := &Result{Race: r}
+	var runErr, correctedErr error
+	var both sync.WaitGroup // a live run mostly waits
+	both.Go(func() { result.Run, runErr = play(ctx, r.Subject, r.Probe, backendName, backends) })
+	if c := r.Correction; c != nil {
+		both.Go(func() { result.Corrected, correctedErr = play(ctx, c.Subject, r.Probe, backendName, backends) })
+	}
+	both.Wait()
+	if err := cmp.Or(ctx.Err(), runErr, correctedErr); err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// play measures the subject, because a probe derives its waits from the profile, and then plays p.
+func play(ctx context.Context, subject subjects.Subject, p script.Probe, backendName string, backends []backend.Kind) (*executor.Result, error) {
+	only := explore.Config{Only: []string{script.Once}, Backends: backends}
+	measured, err := explore.Run(ctx, subject, scenario.Scenario{Backend: backendName}, only)
+	if err != nil {
+		return nil, err
+	}
+	s := measured.Scenario
+	p.Profile = measured.Profile
+	s.Probe = &p
+	return explore.Replay(ctx, subject, s, backends...)
+}
