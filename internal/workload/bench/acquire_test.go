@@ -68,7 +68,7 @@ func TestPeersSaysWhoIsFaster(t *testing.T) {
 	r := must(t)(bench.Peers(t.Context(), bench.PeersConfig{
 		Target: simulated(builtIn(t, "dynamolock")), Peers: []subjects.Subject{builtIn(t, "reference"), grantAll(t)},
 	}))
-	wantText(t, r.Answer, "Against dynamolock, reference is faster in hand-off, burst and failover")
+	wantText(t, r.Answer, "Against dynamolock model, reference is faster in hand-off, burst and failover")
 	if !r.Failed || !strings.HasPrefix(r.Answer, "grant-all had two holders at once in hand-off, burst and failover") {
 		t.Errorf("failed %v: %s", r.Failed, r.Answer)
 	}
@@ -86,5 +86,5 @@ func TestPeersSaysWhichSettingsWereUsed(t *testing.T) {
 	r := must(t)(bench.Peers(t.Context(), bench.PeersConfig{
 		Target: reference(t), Peers: []subjects.Subject{described, builtIn(t, "dynamolock")}, Samples: 6,
 	}))
-	wantText(t, strings.Join(r.Notes, "\n"), "described: with Lease 2s.\ndynamolock: offered a poll interval of 200ms")
+	wantText(t, strings.Join(r.Notes, "\n"), "described: with Lease 2s.\ndynamolock model: offered a poll interval of 200ms")
 }
