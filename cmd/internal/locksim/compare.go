@@ -33,6 +33,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/internal/workload/random"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A faultGroup has the faults of one row of the table.
@@ -73,7 +74,7 @@ func faultGroups(ttl time.Duration) []faultGroup {
 	}, {
 		name: "partitions", kinds: fault.Term("partitions"),
 		acquires: fault.Plan{{Effect: fault.Partition, Duration: partition}}, failure: fault.Partition,
-		condition: fmt.Sprintf("a client that acquires is cut off for %s in every %s, and holders are cut off for good",
+		condition: fmt.Sprintf("a client that acquires is cut off for %s in every %s, and a holder until it is replaced",
 			humanize.Duration(partition), humanize.Duration(bench.PartitionPeriod*partition)),
 	}, {
 		name: "latency", kinds: []fault.Effect{fault.Latency, fault.Jitter},
@@ -284,12 +285,24 @@ func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group fa
 	failover, err := bench.Failover(ctx, bench.FailoverConfig{
 		Target: target, Faults: []fault.Plan{group.failovers}, Failures: []fault.Effect{group.failure}, Samples: comparedFailovers,
 	})
+	if failover != nil && failover.Failed && !failover.Incomplete && group.failure == fault.Partition && overlapIsLimitation(run) {
+		// The run has shown that this lock cannot tell a holder that is cut off when to stop.
+		row.Notes = append(row.Notes, "a holder that was cut off overlapped its successor, as in the run")
+		failover.Failed = false
+	}
 	row.Failover = timesOf(row, "failover", failover, err)
 	// A benchmark counts every overlap, as if the lock told its holder when the lease expires. For a lock that was not
 	// seen to do that, an overlap may be only a limitation.
 	tellsExpiry := slices.ContainsFunc(run.History, func(e history.Event) bool { return e.Op == history.OpExpire })
 	row.Violated = tellsExpiry && (acquire != nil && acquire.Failed || failover != nil && failover.Failed)
 	return row
+}
+
+// overlapIsLimitation reports whether the run had two holders, which the lock lacks the means to prevent.
+func overlapIsLimitation(run *executor.Result) bool {
+	return slices.ContainsFunc(run.Verdict.Properties, func(p verdict.Property) bool {
+		return p.Name == verdict.MutualExclusion && p.Lacks != ""
+	})
 }
 
 // timesOf returns the times in the one cell of the named benchmark. It adds to row what has gone wrong.
