@@ -151,8 +151,8 @@ func checkDistinct[T comparable](noun string, list []T) error {
 
 // validateEffort checks the number of samples n and the time limit d of a cell.
 func validateEffort(n int, d time.Duration) error {
-	if n < 1 || n > maxSamples {
-		return fmt.Errorf("samples %d is not between 1 and %s", n, humanize.Count(maxSamples))
+	if n < result.MinSamples || n > maxSamples {
+		return fmt.Errorf("samples %d is not between %d, which a median needs, and %s", n, result.MinSamples, humanize.Count(maxSamples))
 	}
 	if d <= 0 || d > 24*time.Hour {
 		return fmt.Errorf("duration %s is not between 0 and 24h", d)

@@ -58,7 +58,7 @@ func TestAcquireHandOffOfPollingLock(t *testing.T) {
 }
 
 func TestAcquireTooFewSamplesGiveNoFigure(t *testing.T) {
-	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{Target: reference(t), Cases: []bench.Case{bench.Uncontended}, Samples: 3}))
+	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{Target: reference(t), Cases: []bench.Case{bench.Uncontended}, Rates: []float64{1}, Duration: 3 * s}))
 	if !r.Incomplete || len(r.Cells[0].Distributions[0].Quantiles) > 0 || r.Answer != "Uncontended acquire: too few samples." {
 		t.Errorf("%+v", r)
 	}

@@ -48,7 +48,7 @@ func (c FailoverConfig) validateApplication() error {
 	return cmp.Or(
 		checkKnown("failure", c.Failures, []fault.Effect{fault.Crash, fault.Partition, fault.Pause, fault.Terminate}),
 		checkDistinct("failure", c.Failures),
-		validateEffort(cmp.Or(c.Samples, 1), 1),
+		validateEffort(cmp.Or(c.Samples, DefaultApplicationSamples), 1),
 		c.Subject.Application.Validate(),
 	)
 }

@@ -102,7 +102,7 @@ func (c PeersConfig) acquireConfig(t Target) AcquireConfig {
 func (c PeersConfig) Validate() error {
 	const limit = 1000 * roundSamples
 	if c.Samples < 0 || c.Samples > limit {
-		return fmt.Errorf("samples %d is not between 1 and %d", c.Samples, limit)
+		return fmt.Errorf("samples %d is not between %d and %d", c.Samples, result.MinSamples, limit)
 	}
 	if len(c.Peers) == 0 {
 		return errors.New("there is no peer to compare with")

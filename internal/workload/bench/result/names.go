@@ -74,7 +74,7 @@ const (
 	FailureLabel = "failure" // how the holder was made to fail, such as "crash"
 	SubjectLabel = "subject" // the lock, in a Peers result
 	TTLLabel     = "ttl"     // the length of the lease
-	RenewLabel   = "renew"   // the renewal interval that the lock was asked to use
+	RenewLabel   = "renew"   // the renewal interval that the lock was asked to use, or that an application showed
 )
 
 // Values of Cell.Remark in a Tune result.

@@ -174,6 +174,9 @@ type Distribution struct {
 	Samples []time.Duration `json:"-"`
 }
 
+// MinSamples is the least number of samples for which a Distribution has a median.
+const MinSamples = 6
+
 // Quantile is the value below which a fraction of the samples lie.
 type Quantile struct {
 	Fraction float64 `json:"share"` // 0.5 for the median

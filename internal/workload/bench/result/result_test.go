@@ -3,6 +3,7 @@ package result_test
 import (
 	"bytes"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
@@ -23,4 +24,13 @@ func FuzzRead(f *testing.F) {
 			t.Fatal(err)
 		}
 	})
+}
+
+func TestMinSamples(t *testing.T) {
+	for _, n := range []int{result.MinSamples - 1, result.MinSamples} {
+		d, _ := result.NewDistribution("", make([]time.Duration, n))
+		if _, ok := d.Quantile(0.5); ok != (n == result.MinSamples) {
+			t.Errorf("%d samples have a median: %v", n, ok)
+		}
+	}
 }
