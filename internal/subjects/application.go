@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/history"
@@ -56,6 +57,14 @@ const WorkVariable = "LOCKPROOF_WORK"
 // HasTasks reports whether the replicas of a take turns at tasks. Otherwise they have a leader.
 func (a *Application) HasTasks() bool { return a.Task != "" || a.Timed }
 
+// TakesTTL reports whether the program learns a.TTL from a placeholder: {ttl} in seconds, or {ttl-ms} in
+// milliseconds. As with every placeholder, ${ttl} is left to the shell.
+func (a *Application) TakesTTL() bool {
+	return slices.ContainsFunc(slices.Concat(a.Command, a.Env, []string{a.Setup, a.Load}), ttlPlaceholder.MatchString)
+}
+
+var ttlPlaceholder = regexp.MustCompile(`(^|[^$])\{ttl(-ms)?\}`)
+
 // DescribesTasks reports whether a declares something that only a program with tasks can have.
 func (a *Application) DescribesTasks() bool {
 	return a.Delivery != "" || a.Exclusive || a.LongestTask != 0
@@ -81,6 +90,9 @@ func (a *Application) Validate() error {
 	}
 	if a.Lease.Expires() && a.TTL == 0 && !a.HasTasks() {
 		return fmt.Errorf("--lease %s needs the length of the lease; give it with --ttl", a.Lease)
+	}
+	if a.TakesTTL() && a.TTL == 0 {
+		return errors.New("{ttl} and {ttl-ms} stand for the length of the lease; give it with --ttl")
 	}
 	if _, err := regexp.Compile(a.Work); err != nil {
 		return fmt.Errorf("the pattern of work: %w", err)

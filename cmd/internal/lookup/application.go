@@ -31,6 +31,7 @@ KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
   {url} {address} {host} {port} {user} {password} {kubeconfig}   its server
   {lock} {namespace} {shared}     names and a directory that the replicas share
   {name} {dir} {free-port}        its own name, directory and port
+  {ttl} {ttl-ms}                  --ttl as a number of seconds or milliseconds
 
 --load finds the first {free-port} of each replica in {dir}/../*/port-1.
 
@@ -94,7 +95,8 @@ func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 		return errors.New("flags such as --work, --task and --env describe a program, which must follow --")
 	case len(args) > 0 && (changed("subject") || changed("processes")):
 		return errors.New("the program after -- is the subject; drop --subject and --processes")
-	case len(args) > 0 && changed("ttl"): // the default declares nothing
+	case len(args) > 0 && changed("ttl") && cmd.Flag("ttl").Value.Type() == "duration":
+		// The default declares nothing, and neither does a list of ttls to choose from.
 		ttl, err := cmd.Flags().GetDuration("ttl")
 		f.TTL = scenario.Duration(ttl)
 		return err

@@ -101,6 +101,11 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 		"shared":     cmp.Or(via.Directory, s.dir),
 		"kubeconfig": filepath.Join(dir, "kubeconfig"),
 	}}
+	if ttl := s.app.TTL.D(); ttl > 0 {
+		// A bare number suits most programs. One that wants a unit can be given {ttl}s.
+		e.values["ttl"] = strconv.FormatFloat(float64(ttl.Milliseconds())/1000, 'f', -1, 64)
+		e.values["ttl-ms"] = strconv.FormatInt(ttl.Milliseconds(), 10)
+	}
 	tested := storeOf(s.scenario.Backend)
 	e.values["url"] = e.expand(cmp.Or(tested.url, backend.TCPPrefix+"{address}"))
 
@@ -114,7 +119,7 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 		e.variables = append(e.variables, e.expand(variable))
 	}
 	for name, value := range e.values {
-		e.variables = append(e.variables, "LOCKSIM_"+strings.ToUpper(name)+"="+value)
+		e.variables = append(e.variables, "LOCKSIM_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))+"="+value)
 	}
 	// The user's --env flags come last. A bare NAME passes on the variable of this process.
 	for _, variable := range s.app.Env {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
@@ -53,6 +54,13 @@ func wantVariables(t *testing.T, env, want map[string]string) {
 		if env[name] != value {
 			t.Errorf("%s is %q, want %q", name, env[name], value)
 		}
+	}
+}
+
+func TestTTLPlaceholders(t *testing.T) {
+	for ttl, want := range map[time.Duration]string{90 * time.Second: "90 90s 90000 ${ttl}", 1500 * time.Millisecond: "1.5 1.5s 1500 ${ttl}"} {
+		a := subjects.Application{TTL: scenario.Duration(ttl), Env: []string{"LEASE={ttl} {ttl}s {ttl-ms} ${ttl}"}}
+		wantVariables(t, environmentOf(t, "redis", a), map[string]string{"LEASE": want})
 	}
 }
 
