@@ -133,13 +133,13 @@ func (t *table) addTuneColumns() {
 		t.Legend = append(t.Legend, strings.Join(outages, ", ")+": the longest survived, to within ttl/27.")
 	}
 	const skewLegend = "the difference between wall clocks that breaks mutual exclusion"
-	t.add(column{Name: "skew", Number: true, legend: skewLegend}, func(c result.Cell) string {
+	t.add(column{Name: "skew", Number: true, Optional: true, legend: skewLegend}, func(c result.Cell) string {
 		if m, ok := c.Metric(result.SkewToleratedName); ok {
 			return ">" + duration(m.Value)
 		}
 		return metric(result.SkewBreaksName)(c)
 	})
-	t.add(column{Name: "req/h", Number: true, Optional: true, legend: "of a holder and one waiter"},
+	t.add(column{Name: "req/h", Number: true, legend: "of a holder and one waiter"},
 		metric(result.RequestRateName))
 	t.add(column{}, remark)
 	for _, c := range t.cells {
