@@ -2,6 +2,7 @@ package lockbench
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,8 +14,11 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
 func acquireCommand() *cobra.Command {
@@ -121,7 +125,7 @@ func tuneCommand() *cobra.Command {
 	var faults faultFlags
 	var c bench.TuneConfig
 	cmd := &cobra.Command{
-		Use:   "tune",
+		Use:   "tune [-- COMMAND...]",
 		Short: "Find the lease setting that meets your needs",
 		Long: `Tune finds the ttl that meets your needs with a margin of 10%, and advises it
 only after a final trial. For each setting it measures the slowest failover, the
@@ -137,12 +141,18 @@ For the reference lock, the advice also holds for an election and lockrun.
 With --renew it is for the lock alone, which can then survive longer.
 
 Tune measures a ttl of 2s, predicts which one meets the needs, and measures that
-too. A setting takes about eight times its ttl, and the final trial three.
-With --survive, the final trial repeats each outage 30 times and takes 45 ttl.`,
+too. A setting takes about nine times its ttl, and the final trial three.
+With --survive, the final trial repeats each outage 30 times and takes 45 ttl.
+
+After --, an unmodified program with a leader runs as replicas, as in locksim
+probe. In its command or --env, write {ttl} for the ttl in seconds, or {ttl-ms}
+for milliseconds. Without either, give its present ttl with --ttl, and only that
+is checked. Clock skew is not tried.`,
 		Example: `  lockbench tune --max-failover 15s --survive 5s
   lockbench tune --backend etcd --subject lib:etcd-mutex --ttl 15s
-  lockbench tune --backend sim --survive 1m --latency 30ms`,
-		Args: cli.Args(),
+  lockbench tune --backend sim --survive 1m --latency 30ms
+  lockbench tune --work '^tick' --max-failover 15s -- ./service {url} {ttl}s`,
+		Args: f.application.Args,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			c.Network, err = faults.one(cmd)
 			if err := cmp.Or(err, cli.Positive(cmd, "max-failover", "survive")); err != nil {
@@ -151,14 +161,24 @@ With --survive, the final trial repeats each outage 30 times and takes 45 ttl.`,
 			if !cmd.Flags().Changed("processes") {
 				f.processes = f.canRunProcesses() // only a process can be paused
 			}
-			setUses(&c, f.subject)
-			return measure(cmd, &f, &c, &c.Target, bench.Tune)
+			if f.application.Given() {
+				f.application.TTL = scenario.Duration(bench.DefaultTTL) // each setting replaces it
+			} else {
+				setUses(&c, f.subject)
+			}
+			return measure(cmd, &f, &c, &c.Target, func(ctx context.Context, c bench.TuneConfig) (*result.Result, error) {
+				if !scenario.Simulated(c.Backend) {
+					fmt.Fprintln(cmd.ErrOrStderr(), humanize.Wrap(c.Forecast(), cli.Width))
+				}
+				return bench.Tune(ctx, c)
+			})
 		},
 	}
 	fl := cmd.Flags()
 	f.register(fl)
 	f.registerSubject(fl)
 	faults.register(fl, fault.Latency, fault.Jitter, fault.PacketLoss)
+	f.application.Register(fl)
 	fl.DurationVar(&c.Needs.MaxFailover, "max-failover", 0,
 		fmt.Sprintf("longest acceptable failover (default %s, without --survive and --ttl)", bench.DefaultMaxFailover))
 	fl.DurationVar(&c.Needs.Survive, "survive", 0, "longest outage that must not cost a holder its lock")

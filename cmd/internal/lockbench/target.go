@@ -101,17 +101,28 @@ func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.T
 		out.command += applicationLine(subject.Application)
 	}
 	stage := cli.StatusOf(cmd.Context()).Begin("measuring", cli.Progress{What: subject.Name})
-	target.Progress = func(s bench.Step) { stage.Update(progressOf(s, f.backend)) }
+	var shown cli.Progress
+	target.Progress = func(s bench.Step) {
+		shown = progressOf(s, f.backend, shown.End)
+		stage.Update(shown)
+	}
 	r, err := run(cmd.Context(), *c)
 	stage.End()
 	return out.finish(r, err)
 }
 
-// progressOf returns the progress of a benchmark whose step s begins now.
-func progressOf(s bench.Step, backend string) cli.Progress {
-	p := cli.Progress{What: s.Text, Done: s.Done, Total: s.Total, More: s.More}
-	if s.Limit > 0 && !scenario.Simulated(backend) { // the simulator's time is not the user's
+// progressOf returns the progress of a benchmark whose step s begins now. The benchmark was last expected
+// to finish at end, which is zero if there has been no estimate.
+func progressOf(s bench.Step, backend string, end time.Time) cli.Progress {
+	p := cli.Progress{What: s.Text, Done: s.Done, Total: s.Total, More: s.More, End: end}
+	if scenario.Simulated(backend) { // its time is not the user's
+		return p
+	}
+	if s.Limit > 0 {
 		p.Deadline = time.Now().Add(s.Limit)
+	}
+	if s.Left > 0 {
+		p.End = time.Now().Add(s.Left)
 	}
 	return p
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -20,6 +22,11 @@ import (
 func (t *tuner) advise(ctx context.Context) (string, error) {
 	best := t.measured.best(t.Needs)
 	switch {
+	case t.measured.broken() && t.c.Subject.Application != nil:
+		// The program may renew at an interval of its own, for which only this ttl is too short.
+		i := slices.IndexFunc(t.measured, func(s *setting) bool { return s.undisturbed.overlaps > 0 })
+		return fmt.Sprintf("That happened with ttl %s, without any fault. If the program needs a longer one, choose the ttls with --ttl; "+
+			"otherwise %s.", t.measured[i].ttl, ttlHint(t.c.Subject.Application)), nil
 	case t.measured.broken():
 		// Two clients held the lock at once, although no fault was injected. benchmark.finish
 		// begins the answer with "Two clients held the lock at once.", to which "That" refers.
@@ -71,6 +78,15 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	return verb + best.describe(", confirmed by a final trial"), nil
 }
 
+// assumptions returns the sentences that end an answer from the simulator, and otherwise "".
+func (t *tuner) assumptions() string {
+	if !scenario.Simulated(t.c.Backend) {
+		return ""
+	}
+	return " This is the simulator's prediction. " + simulatedStore + " Where they must poll, as on DynamoDB, " +
+		"expect more requests and a slower failover, and measure with that --backend."
+}
+
 // reject is called when no setting can be advised, with an answer that says why. It marks the
 // result as failed or, if the host was overloaded, as incomplete. It returns the answer to show.
 func (t *tuner) reject(answer string) string {
@@ -108,7 +124,7 @@ func (s *setting) describe(evidence string) string {
 	// renewal interval, so name the ways instead of one interval.
 	if len(s.uses) > 0 {
 		text += " for " + list(s.usesWhere(func(Use) bool { return true }))
-	} else if s.renews {
+	} else if s.renews && s.renew > 0 {
 		text += ", renew every " + duration(s.actualRenew())
 	}
 	text += ": fails over within " + duration(s.failover)
@@ -122,6 +138,11 @@ func (s *setting) describe(evidence string) string {
 		text += fmt.Sprintf(" and survives an outage (%s) of %s", tried, duration(s.survivableOutage))
 	}
 	text += fmt.Sprintf(", with a margin of %d%%%s.", marginPercent, evidence)
+	if rate := s.requestRate(); rate > 0 {
+		text += " A holder and one waiter send " + humanize.Number(rate) + " requests an hour."
+	} else {
+		text += " No requests were seen, so the cost is unknown."
+	}
 
 	// Add a sentence for each weakness that the measurements have shown.
 	if !s.renews {
@@ -140,6 +161,16 @@ func (s *setting) describe(evidence string) string {
 		text += " A longer outage can lead to two holders."
 	}
 	return text
+}
+
+// requestRate returns the requests per hour, or 0 if that is unknown. It has two significant digits,
+// because it was measured over only a few renewals.
+func (s *setting) requestRate() float64 {
+	if s.requests == 0 || s.partial {
+		return 0
+	}
+	unit := math.Pow(10, math.Floor(math.Log10(s.requests))-1)
+	return math.Round(s.requests/unit) * unit
 }
 
 // usesWhere returns the names of the uses that satisfy f.
@@ -167,6 +198,12 @@ func (s *setting) actualRenew() time.Duration {
 func (t *tuner) addSetting(s *setting) {
 	target := t.c.with(s.ttl, Renewal{Every: s.renew})
 	labels := slices.Concat(leaseLabels(target), conditions{t.c.Network}.labels(t.c.Network))
+	if target.Subject.Application != nil {
+		labels = []result.Label{{Key: result.TTLLabel, Value: s.ttl.String()}}
+		if s.renewedEvery > 0 {
+			labels = append(labels, result.Label{Key: result.RenewLabel, Value: duration(s.renewedEvery)})
+		}
+	}
 	cell := result.Cell{
 		Name: cellName(labels), Labels: labels, Overlaps: s.undisturbed.overlaps, Overloaded: s.undisturbed.overloaded(),
 	}
@@ -194,11 +231,8 @@ func (t *tuner) addSetting(s *setting) {
 	} else {
 		add(result.SkewToleratedName, "ns", float64(s.skew.greatestHarmless()), result.HigherIsBetter, 0)
 	}
-	if s.requests > 0 && !s.partial {
-		// Round the rate to two significant digits, because it was measured over only a few
-		// renewals.
-		unit := math.Pow(10, math.Floor(math.Log10(s.requests))-1)
-		add(result.RequestRateName, "1/h", math.Round(s.requests/unit)*unit, result.LowerIsBetter, 0)
+	if rate := s.requestRate(); rate > 0 {
+		add(result.RequestRateName, "1/h", rate, result.LowerIsBetter, 0)
 	}
 	cell.AddDistribution(result.NewDistribution(result.FailoverName, s.failovers.samples))
 	t.Cells = append(t.Cells, cell)
@@ -232,7 +266,7 @@ func (t *tuner) noteLimits(s *setting) {
 		}
 	}
 	// The lock may have ignored the renewal interval that it was asked to use.
-	if s == t.measured.best(t.Needs) && s.renews && s.actualRenew() != s.renew {
+	if s == t.measured.best(t.Needs) && s.renews && s.renew > 0 && s.actualRenew() != s.renew {
 		t.Notef("With ttl %s the holder sent requests every %s, not every %s as it was asked to.",
 			s.ttl, duration(s.renewedEvery), duration(s.renew))
 	}

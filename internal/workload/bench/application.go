@@ -64,15 +64,21 @@ func (c FailoverConfig) applicationFuncs(ctx context.Context, kind history.Kind)
 		play = tasks.Play
 		measureCrash = tasks.MeasureCrash
 	}
-	share := limiter.New().NewShare()
+	return c.limited(ctx, limiter.New().NewShare(), func(s scenario.Scenario) (*executor.Result, error) {
+		return play(ctx, c.Subject.Application, s, c.Backends)
+	}), measureCrash
+}
+
+// limited returns a function that calls play as soon as the host has room for a run of t's application.
+func (t Target) limited(ctx context.Context, share *limiter.Share, play replica.PlayFunc) replica.PlayFunc {
 	return func(s scenario.Scenario) (*executor.Result, error) {
-		place, err := share.Wait(ctx, limiter.Request{Serial: replica.Collide(c.Subject.Application, s.Backend, c.Backends)})
+		place, err := share.Wait(ctx, limiter.Request{Serial: replica.Collide(t.Subject.Application, s.Backend, t.Backends)})
 		if err != nil {
 			return nil, err
 		}
 		defer place.Leave(limiter.Outcome{})
-		return play(ctx, c.Subject.Application, s, c.Backends)
-	}, measureCrash
+		return play(s)
+	}
 }
 
 // applicationFailover measures an application, and adds a cell for each kind of failure. Each trial

@@ -62,6 +62,8 @@ type Step struct {
 	More bool
 	// Limit is the sum of the time limits of this step and those that follow, or 0 if it is unknown.
 	Limit time.Duration
+	// Left is the expected length of this step and all that follow, or 0 if there is no new estimate.
+	Left time.Duration
 }
 
 // rowStep returns the step that measures row i of n. The time limit of each row may be 0, for none.
@@ -114,6 +116,9 @@ func (t Target) progress(s Step) {
 	}
 }
 
+// simulatedStore says what the figures of the simulator assume.
+const simulatedStore = "Its store answers within 4ms, plus any latency that you add, and lets waiters watch a lock."
+
 // A benchmark is a result that is being filled in, together with the server on which it is
 // measured.
 type benchmark struct {
@@ -143,7 +148,9 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 			b.Server = d.Server()
 			if scenario.Simulated(t.Backend) {
 				b.Server = "the simulated store"
-				b.Notef("All figures are predicted by the simulator, where a round trip takes 1 to 3ms.")
+				if b.Kind != result.Tune { // whose answer says it
+					b.Notef("All figures are predicted by the simulator. %s", simulatedStore)
+				}
 			}
 			s := &session{Driver: d, Settings: d.Settings(), target: t, clients: n}
 			err := play(s)

@@ -24,6 +24,9 @@ func TestMain(m *testing.M) {
 		serveProgram(os.Args[1] == programArgument+"timed")
 		return
 	}
+	if len(os.Args) == 5 && os.Args[1] == serviceArgument {
+		runService(os.Args[2], os.Args[3], os.Args[4])
+	}
 	slow.Main(m)
 }
 

@@ -6,7 +6,7 @@
 //   - [Acquire] measures how long it takes to get a lock (acquire.go, contended.go).
 //   - [Failover] measures how long a failed holder blocks a lock (failover.go, application.go).
 //   - [Tune] searches for the ttl and renewal interval that meet a user's needs (tune.go,
-//     setting.go, advice.go).
+//     setting.go, service.go, advice.go, forecast.go).
 //   - [Peers] compares several locks on one server (peers.go, cost.go).
 //
 // Every benchmark is run by package executor, as an [executor.RunSpec]. A benchmark therefore has

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -26,8 +27,11 @@ var outages = [...]fault.Effect{fault.Hold, fault.Partition, fault.Disconnect, f
 
 // A setting is a ttl and a renewal interval, together with what has been measured with them.
 type setting struct {
-	// ttl and renew are the ttl and the renewal interval that the lock is asked to use.
+	// ttl and renew are the ttl and the renewal interval that the lock is asked to use. An application
+	// chooses its own interval, so its renew is 0.
 	ttl, renew time.Duration
+	// profile is the measured timing of an application.
+	profile history.Profile
 	// uses lists the ways to run the lock with this setting, such as directly or in a leader election;
 	// see TuneConfig.Uses.
 	uses []Use
@@ -176,26 +180,31 @@ type trial struct {
 	run func() (*batch, error)
 }
 
-// trial returns a trial that calls try(), and records in s whether a fault of the given size was
-// harmless. try() must inject that fault. If the fault is not supported, the trial sets s.skipped
-// and returns no error.
+// trial returns a trial that calls try(), which must inject a fault of the given size, and records
+// the outcome in s.
 func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, err error)) trial {
 	return trial{&s.tally, func() (*batch, error) {
 		b, harmless, err := try()
-		s.update(func() {
-			switch {
-			case errors.Is(err, errors.ErrUnsupported):
-				s.skipped = err
-				err = nil
-			case err != nil:
-			case harmless:
-				s.passes = append(s.passes, size)
-			default:
-				s.failed = min(size, cmp.Or(s.failed, size))
-			}
-		})
-		return b, err
+		return b, s.record(size, harmless, err)
 	}}
+}
+
+// record notes whether a fault of the given size was harmless, and returns err, the error of its trial.
+// But if the fault is not supported, it sets s.skipped and returns nil.
+func (s *search) record(size time.Duration, harmless bool, err error) error {
+	s.update(func() {
+		switch {
+		case errors.Is(err, errors.ErrUnsupported):
+			s.skipped = err
+			err = nil
+		case err != nil:
+		case harmless:
+			s.passes = append(s.passes, size)
+		default:
+			s.failed = min(size, cmp.Or(s.failed, size))
+		}
+	})
+	return err
 }
 
 // The indexes of the clients that measure a setting. Each trial of a round has its own holder,
@@ -289,9 +298,9 @@ func (s *session) prepare(set, previous *setting) error {
 	return err
 }
 
-// searchTrials returns the trials of the given round, which counts from 0. The need argument is
-// the length of outage that the user requires a holder to survive, or 0; see search.nextSizes.
-func (s *session) searchTrials(set *setting, round int, need time.Duration) (trials []trial) {
+// searchRound implements rig.
+func (s *session) searchRound(set *setting, round int, need time.Duration) error {
+	var trials []trial
 	if round < searchRounds {
 		trials = s.outageTrials(set, func(x *search) []time.Duration { return x.nextSizes(searchWidth, s.TTL, need) })
 		trials = append(trials, trial{run: func() (*batch, error) { return nil, s.countRequests(set) }})
@@ -315,7 +324,18 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 	if set.skew.skipped == nil && (round == 0 || set.skew.failed > 0) {
 		trials = append(trials, set.skew.trial(skew, func() (*batch, bool, error) { return s.skewTrial(set, skew) }))
 	}
-	return trials
+	return s.runRound(set, trials)
+}
+
+// finalRound implements rig.
+func (s *session) finalRound(set *setting, round int, lengths []time.Duration, clock *tally) error {
+	var trials []trial
+	if round == 0 {
+		trials = append(trials, s.failoverTrial(set, searchRounds))
+	}
+	trials = append(trials, s.outageTrials(set, func(*search) []time.Duration { return lengths })...)
+	defer s.startStopwatch(clock)()
+	return s.runRound(set, trials)
 }
 
 // outageTrials returns the trials that inject outages. For each kind of outage, the callback is

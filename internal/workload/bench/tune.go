@@ -10,7 +10,7 @@ package bench
 // holder survives, is called the advice.
 //
 // Trials run in rounds: all trials of one round run at the same time. setting.go measures one
-// setting, and advice.go writes the result.
+// setting of a library, service.go does so for an application, and advice.go writes the result.
 
 import (
 	"cmp"
@@ -23,10 +23,16 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/explore/limiter"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
 // TuneConfig configures Tune. Only Target is required; its TTL and RenewEvery are not used.
+//
+// An application gets each ttl through its placeholders (see subjects.Application.TakesTTL). If it has
+// none, TTLs must have just the ttl that it uses. Renewals, Uses and Network are for a library.
 type TuneConfig struct {
 	Target
 	// Needs has the limits that the advised setting must meet. If both Needs and TTLs are empty,
@@ -134,15 +140,37 @@ func (c TuneConfig) firstTTL(r Renewal) time.Duration {
 	return (least + time.Second - 1).Truncate(time.Second)
 }
 
-// with returns c.Target with the given ttl and renewal interval.
+// with returns c.Target with the given ttl and renewal interval. An application gets only the ttl.
 func (c TuneConfig) with(ttl time.Duration, r Renewal) Target {
 	t := c.Target
 	t.TTL = ttl
+	if a := t.Subject.Application; a != nil {
+		t.Subject.Application = new(*a)
+		t.Subject.Application.TTL = history.Duration(ttl)
+		return t
+	}
 	t.RenewEvery = r.Every
 	if r.Every == 0 {
 		t.RenewEvery = ttl / time.Duration(r.Divisor)
 	}
 	return t
+}
+
+// shortestTTL returns the shortest ttl that Tune predicts. An application gets whole seconds, because it
+// may read {ttl} as an integer.
+func (c TuneConfig) shortestTTL() time.Duration {
+	if c.Subject.Application != nil {
+		return time.Second
+	}
+	return minTunedTTL
+}
+
+// finalRounds returns the number of rounds of the final trial.
+func (c TuneConfig) finalRounds() int {
+	if c.Needs.Survive > 0 {
+		return finalOutages / searchWidth
+	}
+	return 1
 }
 
 func (c TuneConfig) withDefaults() TuneConfig {
@@ -158,6 +186,11 @@ func (c TuneConfig) withDefaults() TuneConfig {
 
 // Validate checks c without starting a server.
 func (c TuneConfig) Validate() error {
+	if c.Subject.Application != nil {
+		if err := c.validateService(); err != nil {
+			return err
+		}
+	}
 	c = c.withDefaults()
 	switch n := c.Needs; {
 	case n.MaxFailover < 0 || n.Survive < 0:
@@ -193,12 +226,13 @@ func Tune(ctx context.Context, c TuneConfig) (*result.Result, error) {
 		return nil, err
 	}
 	t := &tuner{benchmark: newBenchmark(result.Tune, c.Target), c: c.withDefaults()}
-	t.Needs = t.c.Needs
+	t.Needs, t.ahead = t.c.Needs, t.c.forecast()
 	var err error
 	for i := 0; i < len(t.c.Renewals) && err == nil; i++ {
 		err = t.measureSeries(ctx, t.c.Renewals[i])
 	}
-	if err == nil && len(c.Renewals) == 0 && t.worthRenewingMore() {
+	if err == nil && len(c.Renewals) == 0 && c.Subject.Application == nil && t.worthRenewingMore() {
+		t.ahead.searches = t.c.forecast().searches
 		err = t.measureSeries(ctx, Renewal{Divisor: frequentDivisor})
 	}
 	var answer string
@@ -209,7 +243,7 @@ func Tune(ctx context.Context, c TuneConfig) (*result.Result, error) {
 	for _, s := range t.measured {
 		t.addSetting(s)
 	}
-	return t.finish(ctx, err, answer)
+	return t.finish(ctx, err, answer+t.assumptions())
 }
 
 // A tuner holds the state of one call of Tune.
@@ -229,6 +263,44 @@ type tuner struct {
 	lastRound tally
 	// trialOverloaded is set if the host was overloaded in any round of the final trial.
 	trialOverloaded bool
+	// ahead is the work that is expected after the setting that is being measured.
+	ahead forecast
+}
+
+// A rig runs the rounds of one setting, and stores their outcomes in it. The rig of a library is a
+// session, and that of an application is a service. Rounds count from 0.
+type rig interface {
+	// prepare finds out what the trials depend on. The setting previous was measured earlier, or is nil.
+	prepare(set, previous *setting) error
+	// searchRound runs a round of the search. The outage that the user requires a holder to survive has
+	// the length need, which may be 0; see search.nextSizes.
+	searchRound(set *setting, round int, need time.Duration) error
+	// finalRound runs a round of the final trial, with an outage of each kind for each of the lengths. It
+	// adds the length of the round and the host's stalls to clock.
+	finalRound(set *setting, round int, lengths []time.Duration, clock *tally) error
+}
+
+// withRig calls prepare and then play with a new rig for target. Only play is subject to
+// TuneConfig.Network. The parameter skewed is that of benchmark.run.
+func (t *tuner) withRig(ctx context.Context, target Target, skewed []int, prepare, play func(rig) error) error {
+	if target.Subject.Application != nil {
+		s := &service{ctx: ctx, Target: target, server: &t.Server, share: limiter.New().NewShare()}
+		if err := prepare(s); err != nil {
+			return err
+		}
+		return play(s)
+	}
+	return t.run(ctx, target, settingClients, skewed, func(s *session) error {
+		if err := prepare(s); err != nil {
+			return err
+		}
+		end, err := s.disturb(t.c.Network)
+		if err != nil {
+			return err
+		}
+		defer end()
+		return play(s)
+	})
 }
 
 // A series is a list of measured settings.
@@ -282,7 +354,7 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	set := &setting{ttl: target.TTL, renew: target.RenewEvery}
 	// Look for an earlier measurement of this setting. If there is none, the loop ends with previous
 	// pointing to the setting that was measured last, or nil if this is the first.
-	// s.prepare below copies from it whether the lock renews its leases, to save testing that again.
+	// rig.prepare below copies from it whether the lock renews its leases, to save testing that again.
 	var previous *setting
 	for _, previous = range t.measured {
 		if previous.ttl == set.ttl && previous.renew == set.renew {
@@ -299,21 +371,20 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	if t.Needs.Survive > 0 {
 		need = withMargin(t.Needs.Survive) + set.maxReserve()
 	}
-	err := t.run(ctx, target, settingClients, []int{skewHolder, skewWaiter}, func(s *session) error {
-		if err := s.prepare(set, previous); err != nil {
-			return err
-		}
-		end, err := s.disturb(t.c.Network)
-		if err != nil {
-			return err
-		}
-		defer end()
+	t.ahead.searches = t.ahead.searches[min(1, len(t.ahead.searches)):]
+	if len(t.ahead.searches) == 0 && len(t.c.TTLs) == 0 {
+		t.ahead.final = set.ttl // the latest guess
+	}
+	prepare := func(r rig) error { return r.prepare(set, previous) }
+	err := t.withRig(ctx, target, []int{skewHolder, skewWaiter}, prepare, func(r rig) (err error) {
 		// The search takes searchRounds rounds. They also test a skew, which is a difference between the
 		// clients' wall clocks. If a skew has cost a holder its lock or caused an overlap, run up to
 		// skewRounds rounds in all, to narrow down how much skew is harmless.
-		for round := 0; err == nil && (round < searchRounds || set.skew.failed > 0 && round < skewRounds); round++ {
-			target.progress(Step{Text: fmt.Sprintf("ttl %s, round %d", s.TTL, round+1), Done: round, Total: max(searchRounds, round+1), More: true})
-			err = s.runRound(set, s.searchTrials(set, round, need))
+		for round, n := 0, searchRounds; err == nil && round < n; round++ {
+			err = t.playRound(set.ttl, "round", round, n, func() error { return r.searchRound(set, round, need) })
+			if set.skew.failed > 0 {
+				n = skewRounds
+			}
 		}
 		return err
 	})
@@ -339,30 +410,17 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 	// the trial runs the lock directly, and the lock alone survives longer than a Use does. So
 	// lengthen the outage by that difference, which is the greatest Use.Reserve.
 	length := set.survivableOutage + set.maxReserve()
-	rounds := 1
-	if t.Needs.Survive > 0 {
-		rounds = finalOutages / searchWidth
+	var lengths []time.Duration
+	if set.survivableOutage > 0 {
+		lengths = slices.Repeat([]time.Duration{length}, searchWidth)
 	}
-	err = t.run(ctx, target, settingClients, nil, func(s *session) error {
-		end, err := s.disturb(t.c.Network)
-		if err != nil {
-			return err
-		}
-		defer end()
-		for round := 0; round < rounds && refutation == "" && err == nil; round++ {
-			target.progress(Step{Text: fmt.Sprintf("ttl %s, final trial, round %d of %d", s.TTL, round+1, rounds), Done: round, Total: rounds})
-			var trials []trial
-			if round == 0 {
-				trials = append(trials, s.failoverTrial(set, searchRounds))
-			}
-			if set.survivableOutage > 0 {
-				lengths := slices.Repeat([]time.Duration{length}, searchWidth)
-				trials = append(trials, s.outageTrials(set, func(*search) []time.Duration { return lengths })...)
-			}
+	t.ahead.searches, t.ahead.finalRounds = nil, 0
+	err = t.withRig(ctx, target, nil, func(rig) error { return nil }, func(r rig) (err error) {
+		for round, n := 0, t.c.finalRounds(); round < n && refutation == "" && err == nil; round++ {
 			t.lastRound = tally{}
-			endRound := s.startStopwatch(&t.lastRound)
-			err = s.runRound(set, trials)
-			endRound()
+			err = t.playRound(set.ttl, "final trial, round", round, n, func() error {
+				return r.finalRound(set, round, lengths, &t.lastRound)
+			})
 			t.trialOverloaded = t.trialOverloaded || t.lastRound.overloaded()
 			refutation = set.refutation(length)
 		}
@@ -386,7 +444,18 @@ func (s *setting) refutation(length time.Duration) string {
 
 // ignoresTTL returns the end of the error message for a lock that does not use its ttl.
 func ignoresTTL(t Target) string {
+	if t.Subject.Application != nil {
+		return t.displayName() + " does not seem to use that ttl; " + ttlHint(t.Subject.Application)
+	}
 	return t.displayName() + " ignores the ttl that it is given, or rounds it; check that its adapter passes the ttl on"
+}
+
+// ttlHint says what to check if the lease of an application is not as long as Tune takes it to be.
+func ttlHint(a *subjects.Application) string {
+	if a.TakesTTL() {
+		return "check the unit: {ttl} is in seconds, and {ttl-ms} in milliseconds"
+	}
+	return "check that --ttl is the length of its lease"
 }
 
 // broken reports whether, with any of the settings, two clients held a lock at once although no
@@ -498,7 +567,7 @@ func (m series) guess(c TuneConfig, r Renewal, latest *setting) (ttl time.Durati
 	case n.MaxFailover > 0:
 		// Take the longest ttl that is predicted to fail over fast enough, because it survives
 		// the longest outage.
-		for next := minTunedTTL; next <= maxTunedTTL && m.predict(next, failover) <= n.MaxFailover; {
+		for next := c.shortestTTL(); next <= maxTunedTTL && m.predict(next, failover) <= n.MaxFailover; {
 			ttl = next
 			next = nextRoundTTL(next)
 		}

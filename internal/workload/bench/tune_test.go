@@ -1,6 +1,7 @@
 package bench_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench"
@@ -327,5 +329,42 @@ func TestTuneRejectsContradiction(t *testing.T) {
 	_, err := bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), Needs: result.Needs{MaxFailover: 5 * s, Survive: 5 * s}})
 	if err == nil || !strings.Contains(err.Error(), "no lock can") {
 		t.Error(err)
+	}
+}
+
+// The simulator's clock shows how long Tune would take on a real server.
+func TestTuneForecast(t *testing.T) {
+	t.Parallel()
+	cases := []bench.TuneConfig{
+		{},
+		{Needs: result.Needs{MaxFailover: 15 * s, Survive: 5 * s}},
+		{Needs: result.Needs{Survive: 20 * s}},
+		{Needs: result.Needs{Survive: 4 * s}, TTLs: []time.Duration{60 * s, 5 * s, 10 * s}},
+		{Needs: result.Needs{MaxFailover: 15 * s}, TTLs: []time.Duration{60 * s, 5 * s, 10 * s}},
+		{TTLs: []time.Duration{30 * s}},
+	}
+	for _, c := range slow.Size(cases[:1], cases) {
+		var earlier, now, forecast time.Duration
+		timed := builtIn(t, "reference")
+		open := timed.New
+		timed.New = func(env subject.Env) (subject.Locker, error) {
+			env.Runtime.Go(func() {
+				for began := env.Runtime.Now(); env.Runtime.Sleep(context.Background(), s) == nil; {
+					now = max(now, env.Runtime.Now()-began)
+				}
+			})
+			return open(env)
+		}
+		c.Target = simulated(timed)
+		c.Progress = func(step bench.Step) {
+			if strings.HasPrefix(step.Text, "starting") {
+				earlier, now = earlier+now, 0
+			}
+			forecast = cmp.Or(forecast, step.Left)
+		}
+		must(t)(bench.Tune(t.Context(), c))
+		t.Log(forecast, earlier+now)
+		wantBetween(t, "the forecast", forecast, (earlier+now)*3/4, (earlier+now)*3/2)
+		wantText(t, c.Forecast(), "about "+humanize.TimeLeft(forecast))
 	}
 }

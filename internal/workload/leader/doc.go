@@ -22,6 +22,7 @@
 // the probes:
 //
 //	play.go       runs one probe, and completes its result
+//	experiment.go runs a service with the script of a benchmark
 //	probes.go     lists the probes
 //	steps.go      the scripts: when replicas start, and when faults begin and end
 //	latereply.go  the probes that show a lease that is counted from a late reply
