@@ -271,3 +271,16 @@ func TestChartIsWithinItsBounds(t *testing.T) {
 		}
 	}
 }
+
+func TestWideTuneTableKeepsTheCost(t *testing.T) {
+	r := example(t, "tune")
+	c := &r.Cells[1]
+	c.Remark, c.Overloaded = result.Nearest, true
+	c.Metrics = append(c.Metrics, result.Metric{Name: result.RequestRateName, Unit: "1/h", Value: 28000})
+	for _, e := range []fault.Effect{fault.Hold, fault.Disconnect, fault.Pause} {
+		c.Metrics = append(c.Metrics, result.Metric{Name: result.OutageName(e), Unit: "ns", Value: 1.26e9})
+	}
+	if text := terminal(t, r, false); !strings.Contains(text, "28,000") || slices.ContainsFunc(strings.Split(text, "\n"), tooWide) {
+		t.Error(text)
+	}
+}

@@ -155,7 +155,7 @@ func remark(c result.Cell) string {
 	switch {
 	case c.Overlaps > 0:
 		return strings.ToUpper(twoHolders)
-	case c.Overloaded && c.Remark == result.NotCompared: // both would make the row too wide
+	case c.Overloaded && slices.Contains([]string{result.NotCompared, result.Nearest, result.Refuted}, c.Remark): // both would make the row too wide
 		return "overloaded"
 	case c.Overloaded:
 		return strings.TrimPrefix(c.Remark+", overloaded", ", ")
