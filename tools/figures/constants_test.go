@@ -12,6 +12,8 @@ type figure struct{ guide, phrase, dir, source string }
 
 var figures = []figure{
 	{"benchmark", "tries each kind 30 times", "internal/workload/bench", "finalOutages = 30"},
+	{"benchmark", "A median needs 6 samples", "internal/workload/bench/result", "MinSamples = 6"},
+	{"benchmark", "answers within 4ms", "sim", "defaultMaxLatency = 2 * time.Millisecond"},
 	{"benchmark", "stalled for a tenth of the time", "internal/workload/bench", "maxStalledShare = 0.1"},
 	{"benchmark", "A p99 needs 368 samples", "internal/stats", "TailProbability = 0.025"},
 	{"fast-forward", "in three tries", "internal/workload", "Attempts = 3"},

@@ -363,7 +363,6 @@ func TestTuneForecast(t *testing.T) {
 			forecast = cmp.Or(forecast, step.Left)
 		}
 		must(t)(bench.Tune(t.Context(), c))
-		t.Log(forecast, earlier+now)
 		wantBetween(t, "the forecast", forecast, (earlier+now)*3/4, (earlier+now)*3/2)
 		wantText(t, c.Forecast(), "about "+humanize.TimeLeft(forecast))
 	}
