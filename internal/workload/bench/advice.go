@@ -234,7 +234,13 @@ func (t *tuner) addSetting(s *setting) {
 	if rate := s.requestRate(); rate > 0 {
 		add(result.RequestRateName, "1/h", rate, result.LowerIsBetter, 0)
 	}
-	cell.AddDistribution(result.NewDistribution(result.FailoverName, s.failovers.samples))
+	d, measured := result.NewDistribution(result.FailoverName, s.failovers.samples)
+	if measured && s.failovers.sharedFailures > 0 {
+		d.Quantiles = nil // they need independent samples
+		t.Notef("The failover of ttl %s is the slowest of %s, which come from %s.",
+			s.ttl, humanize.Counted(d.Count, "sample"), humanize.Counted(s.failovers.sharedFailures, "failure"))
+	}
+	cell.AddDistribution(d, measured)
 	t.Cells = append(t.Cells, cell)
 	t.noteLimits(s)
 }

@@ -77,7 +77,7 @@ func (c FailoverConfig) Validate() error {
 	return cmp.Or(
 		checkKnown("failure", c.Failures, Failures()),
 		checkDistinct("failure", c.Failures),
-		validateEffort(cmp.Or(c.Samples, DefaultSamples), cmp.Or(c.Duration, 1)),
+		validateEffort(cmp.Or(c.Samples, DefaultFailures), cmp.Or(c.Duration, 1)),
 		conditions(c.Faults).validate(),
 		c.Target.Validate(),
 	)

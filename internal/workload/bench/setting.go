@@ -483,6 +483,7 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	if err != nil {
 		return b, errors.Join(err, heal())
 	}
+	t.update(func() { t.sharedFailures++ })
 	_, err = b.takeOver(kept, began, heal, t)
 	b.restart = restart
 	return b, err

@@ -332,6 +332,14 @@ func TestTuneRejectsContradiction(t *testing.T) {
 	}
 }
 
+func TestTuneCountsItsFailures(t *testing.T) {
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), TTLs: []time.Duration{ttl}}))
+	wantText(t, strings.Join(r.Notes, "\n"), "samples, which come from 4 failures")
+	if d := r.Cells[0].Distribution(); d.Count == 0 || len(d.Quantiles) > 0 {
+		t.Errorf("%+v", d)
+	}
+}
+
 // The simulator's clock shows how long Tune would take on a real server.
 func TestTuneForecast(t *testing.T) {
 	t.Parallel()
