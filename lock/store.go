@@ -27,7 +27,8 @@ type Record struct {
 //
 // A key is a non-empty string, which may have any printable characters, slashes included. Two
 // keys are the same only if their bytes are. A value is any bytes, or none, and is returned
-// exactly as it was written. A store must neither keep nor change a caller's slice.
+// exactly as it was written. A store must neither keep nor change a caller's slice. Every
+// method fails with ErrRefused if the key is empty.
 //
 // A store must accept every key of up to 1024 bytes that has up to 944 after its last slash,
 // however it encodes the characters. Otherwise a name could work until a client has to wait (see
@@ -37,7 +38,8 @@ type Record struct {
 // The methods are called concurrently. Each takes effect atomically, at one moment, and
 // all clients see the same order. A call that hangs must not block the others, because the
 // lock sends a slow request again while the first copy is still waiting. Every method must
-// return soon after its context is done, even if the server never answers.
+// return soon after its context is done, even if the server never answers. If the context is
+// done before the call, the method must fail, and not with ErrConflict or ErrNotFound.
 //
 // A write that has returned nil must never be lost, not even in a restart or a failover of
 // the server. Only Delete may remove a key, so the store must not expire or evict any. A
@@ -78,9 +80,9 @@ type Store interface {
 	// returns the current record with the failure.
 	CompareAndSwap(ctx context.Context, key string, old Revision, value []byte) (Revision, error)
 
-	// Delete removes key if its current Revision is old, which must not be
-	// empty. It fails with ErrNotFound if the key does not exist and with
-	// ErrConflict if it has another Revision.
+	// Delete removes key if its current Revision is old. It fails with
+	// ErrNotFound if the key does not exist, with ErrConflict if it has another
+	// Revision, and with ErrRefused if old is empty.
 	Delete(ctx context.Context, key string, old Revision) error
 }
 
@@ -95,6 +97,9 @@ type Watcher interface {
 	// message may supply the result only if just the server and clients with write access to the
 	// record can send it. After any other message, such as a PostgreSQL notification, Wait must
 	// read the record.
+	//
+	// When ctx is done, Wait fails with its cause, leaves no goroutine behind, and does not
+	// disturb other calls of Wait.
 	Wait(ctx context.Context, key string, after Revision) (Record, error)
 }
 
@@ -112,7 +117,8 @@ type Lister interface {
 // slash is in no directory.
 type Scanner interface {
 	// Scan returns the records in dir, which must end in a slash, by their whole keys. It omits
-	// subdirectories, and its cost must not depend on the keys outside dir.
+	// subdirectories, and its cost must not depend on the keys outside dir. It fails with
+	// ErrRefused if dir lacks that slash, or if CanScan fails.
 	//
 	// The result has every key that exists for the whole call, and none that is absent for the
 	// whole call. Each record is one that Get could have returned during the call. Together they

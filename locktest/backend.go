@@ -2,11 +2,14 @@ package locktest
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -29,7 +32,8 @@ import (
 //
 // There are four subtests, of which the first that fails ends the test:
 //
-//   - "contract" runs the cases of package backendtest, and then makes calls whose replies stop short of their end.
+//   - "contract" runs the cases of package backendtest, which also break connections and look for stale reads.
+//     A failure quotes the sentence of the contract that was broken.
 //   - "probe" runs package lock on the store, and tries each fault at each request that the store sends to its server.
 //   - "none" and "all" are random runs of that lock, without faults and with them.
 //
@@ -75,22 +79,38 @@ const storeName = "store"
 func testContract(t *testing.T, address string, open reference.Opener) {
 	t.Helper()
 	stores := [2]lock.Store{openStore(t, open, address), openStore(t, open, address)}
-	for _, c := range backendtest.Cases() {
+	extended := backendtest.ExtendedCases(address, func(ctx context.Context, address string) (lock.Store, func(), error) {
+		store, err := open(ctx, address)
+		return store, func() { reference.CloseStore(store) }, err
+	})
+	for _, c := range append(backendtest.Cases(), extended...) {
 		passed := t.Run(c.Name, func(t *testing.T) {
 			if why := c.Skip(stores[0]); why != "" {
 				t.Skip(why)
 			}
+			if c.Waits >= longWait {
+				printProgress(t, fmt.Sprintf("about %v", c.Waits))
+			}
 			if err := c.Run(t.Context(), stores[0], backendtest.Options{Other: stores[1]}); err != nil {
-				t.Error(err)
+				t.Error("\n" + wrapLines(err.Error()))
 			}
 		})
 		if !passed {
 			return
 		}
 	}
-	if address != "" {
-		testPartialReplies(t, address, open, stores[0])
+}
+
+// longWait is the shortest wait of a case that is announced.
+const longWait = 10 * time.Second
+
+// wrapLines makes each line of text fit a terminal, after go test has indented it for a case of the contract.
+func wrapLines(text string) string {
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		lines[i] = humanize.Wrap(line, 64)
 	}
+	return strings.Join(lines, "\n")
 }
 
 // openStore opens a store, which is closed at the end of t.

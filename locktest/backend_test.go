@@ -89,17 +89,13 @@ func (s httpStore) send(ctx context.Context, path string, m message) (lock.Recor
 	}
 	requestCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	forgetContext := context.AfterFunc(ctx, cancel)
-	defer forgetContext()
+	defer context.AfterFunc(ctx, cancel)()
 	request, _ := http.NewRequestWithContext(requestCtx, http.MethodPost, "http://"+s.address+path, bytes.NewReader(body))
 	reply, err := s.client.Do(request)
 	if err != nil {
 		return lock.Record{}, errors.Join(errors.New(err.Error()), ctx.Err())
 	}
 	defer reply.Body.Close()
-	if s.bug == "reads the body without a context" {
-		forgetContext()
-	}
 	for definite, status := range statuses {
 		if reply.StatusCode == status {
 			return lock.Record{}, definite
@@ -107,9 +103,6 @@ func (s httpStore) send(ctx context.Context, path string, m message) (lock.Recor
 	}
 	var answer message
 	text, err := io.ReadAll(reply.Body)
-	if err != nil && s.bug == "takes a short reply for no key" && ctx.Err() == nil {
-		return lock.Record{}, lock.ErrNotFound
-	}
 	if err := cmp.Or(err, json.Unmarshal(text, &answer)); err != nil {
 		return lock.Record{}, errors.Join(errors.New(err.Error()), ctx.Err())
 	}
@@ -147,34 +140,31 @@ func TestBackendStopsAtTheContract(t *testing.T) {
 	}
 }
 
-func TestBackendStopsRepliesShort(t *testing.T) {
-	for bug, want := range map[string]string{
-		"takes a short reply for no key":   "reply-to-Get-is-cut-off",
-		"reads the body without a context": "reply-to-Get-hangs",
-	} {
-		t.Run(want, func(t *testing.T) {
-			if strings.HasSuffix(want, "hangs") {
-				slow.Test(t)
-			}
-			if out := child(t, "store: "+bug, "-test.run=^TestChild$/^contract$/^"+want); !strings.Contains(out, "--- FAIL: TestChild/contract/"+want) {
-				t.Error(out)
-			}
-		})
+func TestBackendQuotesTheContract(t *testing.T) {
+	out := child(t, "store: assumes its write", "-test.run=^TestChild$/^contract$/^reply-lost$")
+	if !strings.Contains(strings.Join(strings.Fields(out), " "), "may return nil only if the server has confirmed that very write") {
+		t.Error(out)
+	}
+	for line := range strings.Lines(out) {
+		if len(line) > 80+len("\n") {
+			t.Errorf("the line is too long: %s", line)
+		}
 	}
 }
 
-// The contract cannot see this bug, which takes a broken connection and a second client.
+// The probes also find this bug, which takes a broken connection and a second client.
 func TestBackendProbesOwnRequests(t *testing.T) {
 	slow.Test(t)
-	out := child(t, "store: assumes its write")
-	if !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "POST /swap") || strings.Contains(out, "FAIL: TestChild/contract") {
+	out := child(t, "store: assumes its write", "-test.skip=/^contract$")
+	if !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "POST /swap") {
 		t.Error(out)
 	}
 }
 
 func TestBackendNoticesBypass(t *testing.T) {
 	slow.Test(t)
-	if out := child(t, "store: bypasses the proxy", "-test.skip=/^(probe|none)$"); !strings.Contains(out, "without a request to the client's proxy") {
+	out := child(t, "store: bypasses the proxy", "-test.skip=/^(contract|probe|none)$")
+	if !strings.Contains(out, "without a request to the client's proxy") {
 		t.Error(out)
 	}
 }

@@ -15,10 +15,10 @@
 //	}
 //
 // A case fails if it observes a broken guarantee or cannot finish; the error says
-// which. Passing does not prove a store correct: races are provoked, not
-// enumerated, and no faults are injected. The server must stay up, and nothing else
-// may write under Options.Prefix. An indefinite error fails the case, because the
-// state of the key is then unknown.
+// which, and quotes the contract. Passing does not prove a store correct: races are
+// provoked, not enumerated, and only [ExtendedCases] inject faults. The server must stay
+// up, and nothing else may write under Options.Prefix. An indefinite error without a fault
+// fails the case, because the state of the key is then unknown.
 //
 // The cases make no assumption about latency other than Options.Timeout. A call
 // that does not return after its context is done is reported, and its goroutine is
@@ -55,7 +55,7 @@ type Options struct {
 	// The default is 25.
 	Rounds int
 	// Timeout limits each step that must complete. A whole case may take six times as
-	// long. The default is 10 s.
+	// long, plus ten times Case.Waits. The default is 10 s.
 	Timeout time.Duration
 	// Log, if not nil, is called by [Run] with the outcome of each case. Its
 	// arguments are those of fmt.Printf.
@@ -89,8 +89,11 @@ func (o Options) validate() error {
 type Case struct {
 	// Name is short and stable, and suitable as a subtest name.
 	Name string
-	// Guarantee is what the store promises, in one sentence.
+	// Guarantee is the part of the contract that the case tests, in the words of the
+	// comments of [lock.Store] and the types around it. A failure may quote another part.
 	Guarantee string
+	// Waits is about how long the case waits on purpose, however fast the store is.
+	Waits time.Duration
 
 	// needs returns the reason to skip a store, or "". It is nil if the case applies
 	// to every store.
@@ -107,7 +110,7 @@ func (c Case) Skip(store lock.Store) string {
 }
 
 // Run runs the case and returns nil if the guarantee held or does not apply. The
-// error names the case and the guarantee. Run tries to delete the keys that the
+// error names the case and quotes the contract. Run tries to delete the keys that the
 // case created.
 func (c Case) Run(ctx context.Context, store lock.Store, options Options) error {
 	if err := options.validate(); err != nil {
@@ -117,21 +120,25 @@ func (c Case) Run(ctx context.Context, store lock.Store, options Options) error 
 		return nil
 	}
 	options = options.withDefaults()
-	ctx, cancel := context.WithTimeoutCause(ctx, 6*options.Timeout, errCaseTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, 6*options.Timeout+10*c.Waits, errCaseTimeout)
 	defer cancel()
-	e := &env{Options: options, store: store, id: rand.Text()[:12], ctx: ctx, keys: new(sync.Map), failure: make(chan error, 1)}
+	e := &env{Options: options, store: store, id: rand.Text()[:12], ctx: ctx, guarantee: c.Guarantee,
+		keys: new(sync.Map), failure: make(chan error, 1)}
 	err := e.runUntil(ctx, func() { c.run(e) })
+	if err != nil {
+		err = quote(err, callsEnd)
+	}
 	e.cleanUp()
 	if len(e.failure) > 0 {
 		err = <-e.failure
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w\n\tguarantee: %s", c.Name, err, c.Guarantee)
+		return fmt.Errorf("%s: %w", c.Name, err)
 	}
 	return nil
 }
 
-// Run runs every case that applies to store, in sequence, and returns their errors
+// Run runs every one of [Cases] that applies to store, in sequence, and returns their errors
 // joined, or nil if all passed.
 func Run(ctx context.Context, store lock.Store, options Options) error {
 	if err := options.validate(); err != nil {
@@ -159,11 +166,12 @@ func Run(ctx context.Context, store lock.Store, options Options) error {
 	return errors.Join(failures...)
 }
 
-// Cases returns all cases, the most basic first, so that the first failure is the
-// most informative.
+// Cases returns the cases that need nothing but an open store. The most basic come first,
+// so that the first failure is the most informative.
 func Cases() []Case {
-	return slices.Concat(basicCases, revisionCases, deleteCases, dataCases, contentionCases, contextCases, watchCases, listCases, scanCases)
+	return slices.Concat(basicCases, revisionCases, deleteCases, readCases, dataCases, contentionCases,
+		contextCases, watchCases, listCases, scanCases)
 }
 
 // errCaseTimeout is the context cause when a case times out.
-var errCaseTimeout = errors.New("the case took longer than six times Options.Timeout")
+var errCaseTimeout = errors.New("the case took longer than Options.Timeout allows")

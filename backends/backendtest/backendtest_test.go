@@ -10,15 +10,22 @@ import (
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
 // shortTimeout keeps the tests of stores that hang fast.
 var shortTimeout = backendtest.Options{Timeout: 300 * time.Millisecond}
 
-func caseNamed(t *testing.T, name string) backendtest.Case {
+func TestMain(m *testing.M) {
+	slow.Overlap()
+	m.Run()
+}
+
+// caseNamed finds a case among Cases and more.
+func caseNamed(t *testing.T, name string, more ...backendtest.Case) backendtest.Case {
 	t.Helper()
-	for _, c := range backendtest.Cases() {
+	for _, c := range append(backendtest.Cases(), more...) {
 		if c.Name == name {
 			return c
 		}
@@ -46,8 +53,8 @@ func TestCasesCatchBugs(t *testing.T) {
 			if err == nil {
 				t.Fatalf("%s passed 50 times", c.Name)
 			}
-			if text := err.Error(); !strings.HasPrefix(text, c.Name+": ") || !strings.Contains(text, c.Guarantee) {
-				t.Errorf("the error does not name the case and the guarantee: %v", err)
+			if text := err.Error(); !strings.HasPrefix(text, c.Name+": ") || !strings.Contains(text, "The contract") {
+				t.Errorf("the error does not name the case and quote the contract: %v", err)
 			}
 			t.Log(err)
 		})
@@ -63,7 +70,11 @@ func TestEveryCaseHasABug(t *testing.T) {
 	for _, also := range extraBugs {
 		targeted[also.caughtBy] = true
 	}
-	for _, c := range backendtest.Cases() {
+	for _, b := range clientBugs {
+		targeted[b.caughtBy] = true
+	}
+	targeted["reads-after-pauses"], targeted["reads-through-new-connections"] = true, true // see stale_test.go
+	for _, c := range append(backendtest.Cases(), backendtest.ExtendedCases("host:1", nil)...) {
 		if !targeted[c.Name] {
 			t.Errorf("no broken store targets %s", c.Name)
 		}
@@ -78,6 +89,8 @@ var extraBugs = []bug{
 	{"creates nothing after a delete", "create-after-delete", func() lock.Store { return &tombstones{Store: memory.New()} }},
 	{"checks, then writes", "one-creator-wins", func() lock.Store { return &checkThenWrite{Store: memory.New()} }},
 	{"checks, then writes", "one-winner-per-revision", func() lock.Store { return &checkThenWrite{Store: memory.New()} }},
+	{"deletes in two steps", "one-winner-per-revision", func() lock.Store { return &checkThenDelete{Store: memory.New(), every: 1} }},
+	{"rarely deletes in two steps", "many-races", func() lock.Store { return &checkThenDelete{Store: memory.New(), every: 250} }},
 	{"reads one write behind", "no-stale-reads", func() lock.Store { return &staleReads{Store: memory.New()} }},
 	{"Wait blocks on a stale revision", "wait-returns-immediately", func() lock.Store { return missesEarlierChange{memory.New()} }},
 	{"Wait never wakes", "wait-sees-creation", func() lock.Store { return neverWakes{memory.New()} }},
@@ -88,8 +101,9 @@ var extraBugs = []bug{
 func TestCasesCatchExtraBugs(t *testing.T) {
 	for _, b := range extraBugs {
 		t.Run(b.caughtBy, func(t *testing.T) {
+			c := caseNamed(t, b.caughtBy, backendtest.ExtendedCases("", nil)...)
 			for range 50 {
-				if caseNamed(t, b.caughtBy).Run(t.Context(), b.open(), shortTimeout) != nil {
+				if c.Run(t.Context(), b.open(), shortTimeout) != nil {
 					return
 				}
 			}
@@ -151,7 +165,7 @@ func TestOptionsAreValidated(t *testing.T) {
 
 func TestCasesHaveUniqueNamesAndGuarantees(t *testing.T) {
 	seen := map[string]bool{}
-	for _, c := range backendtest.Cases() {
+	for _, c := range append(backendtest.Cases(), backendtest.ExtendedCases("host:1", nil)...) {
 		if seen[c.Name] || c.Guarantee == "" {
 			t.Errorf("case %q: duplicate name or missing guarantee", c.Name)
 		}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -327,6 +328,21 @@ func (s *checkThenWrite) CompareAndSwap(ctx context.Context, key string, old loc
 	s.gap.Lock()
 	defer s.gap.Unlock()
 	return s.Put(ctx, key, value)
+}
+
+// checkThenDelete splits one in so many deletes into a check and a removal.
+type checkThenDelete struct {
+	*memory.Store
+	every int64
+	calls atomic.Int64
+}
+
+func (s *checkThenDelete) Delete(ctx context.Context, key string, old lock.Revision) error {
+	if record, _ := s.Get(ctx, key); record.Revision != old || s.calls.Add(1)%s.every != 0 {
+		return s.Store.Delete(ctx, key, old)
+	}
+	<-time.After(100 * time.Microsecond)
+	return s.Remove(ctx, key)
 }
 
 // dropsFirstWrite acknowledges the first write of each key and drops it.

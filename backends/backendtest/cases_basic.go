@@ -9,17 +9,17 @@ import (
 var basicCases = []Case{
 	{
 		Name:      "get-missing",
-		Guarantee: "Get of a key that never existed is ErrNotFound.",
+		Guarantee: getIsCurrent,
 		run:       func(e *env) { e.checkMissing(e.key("k")) },
 	},
 	{
 		Name:      "create-then-get",
-		Guarantee: "After a create, Get returns the value written and the revision that CompareAndSwap returned.",
+		Guarantee: swapWrites,
 		run:       func(e *env) { e.checkStored(e.create(e.key("k"), "one")) },
 	},
 	{
 		Name:      "create-existing-conflicts",
-		Guarantee: "CompareAndSwap with an empty revision fails with ErrConflict if the key exists, and changes nothing.",
+		Guarantee: swapConflicts,
 		run: func(e *env) {
 			v := e.create(e.key("k"), "one")
 			for i := range 2 {
@@ -30,7 +30,7 @@ var basicCases = []Case{
 	},
 	{
 		Name:      "stale-revision-conflicts",
-		Guarantee: "CompareAndSwap with a revision that is not the current one fails with ErrConflict, and changes nothing.",
+		Guarantee: swapConflicts,
 		run: func(e *env) {
 			first := e.create(e.key("k"), "one")
 			second := e.update(first, "two")
@@ -42,7 +42,7 @@ var basicCases = []Case{
 	},
 	{
 		Name:      "missing-key-conflicts",
-		Guarantee: "CompareAndSwap with a revision fails with ErrConflict if the key does not exist, and does not create it.",
+		Guarantee: swapConflicts,
 		run: func(e *env) {
 			key, other := e.key("k"), e.create(e.key("elsewhere"), "one")
 			e.want(lock.ErrConflict, e.tryWrite(0, key, other.revision), "update of a key that never existed")
@@ -56,7 +56,7 @@ var basicCases = []Case{
 	},
 	{
 		Name:      "conflict-carries-current",
-		Guarantee: "A conflict carries the current record, or an empty revision if there is none.",
+		Guarantee: conflictHasRecord,
 		needs:     needsCurrent,
 		run: func(e *env) {
 			first := e.create(e.key("k"), "one")
@@ -68,7 +68,7 @@ var basicCases = []Case{
 	},
 	{
 		Name:      "watch-implies-watcher",
-		Guarantee: "A store that declares Watch implements lock.Watcher.",
+		Guarantee: watchNeedsWatcher,
 		run: func(e *env) {
 			if _, ok := e.store.(lock.Watcher); lock.CapabilitiesOf(e.store).Watch && !ok {
 				e.fatalf("%T declares Watch but has no Wait method", e.store)

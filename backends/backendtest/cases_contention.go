@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/lockproof/lockproof/lock"
 )
@@ -12,17 +13,17 @@ import (
 var contentionCases = []Case{
 	{
 		Name:      "one-creator-wins",
-		Guarantee: "Exactly one of several concurrent creates of a key succeeds; the others fail with ErrConflict.",
+		Guarantee: callsAreAtomic,
 		run:       oneCreatorWins,
 	},
 	{
 		Name:      "one-winner-per-revision",
-		Guarantee: "Exactly one of several concurrent updates and deletes of the same revision succeeds.",
+		Guarantee: callsAreAtomic,
 		run:       oneWinnerPerRevision,
 	},
 	{
 		Name:      "no-lost-update",
-		Guarantee: "Concurrent read-modify-write increments are never lost.",
+		Guarantee: callsAreAtomic,
 		run: func(e *env) {
 			key := e.create(e.key("counter"), "0").key
 			e.clients(func(i int, e *env) {
@@ -35,27 +36,11 @@ var contentionCases = []Case{
 			}
 		},
 	},
-	{
-		Name:      "reads-see-acknowledged-writes",
-		Guarantee: "A Get that begins after a write was acknowledged returns that write or a later one, through any handle.",
-		run: func(e *env) {
-			v := e.create(e.key("k"), "0")
-			for round, e := range e.rounds(4 * e.Rounds) {
-				v = e.write(round, v, strconv.Itoa(round))
-				e.checkStored(v)
-			}
-		},
-	},
-	{
-		Name:      "no-stale-reads",
-		Guarantee: "During concurrent writes, Get never returns a version older than one acknowledged before it began.",
-		run:       noStaleReads,
-	},
 }
 
 func oneCreatorWins(e *env) {
 	for round, e := range e.rounds(e.Rounds) {
-		key := e.key("k" + strconv.Itoa(round))
+		key := e.key("new" + strconv.Itoa(round))
 		winners := make(chan version, e.Parallel)
 		e.clients(func(i int, e *env) {
 			revision, err := e.handle(i).CompareAndSwap(e.ctx, key, "", []byte(strconv.Itoa(i)))
@@ -80,7 +65,7 @@ func oneWinnerPerRevision(e *env) {
 		e.clients(func(i int, e *env) {
 			var err error
 			succeeded := &updated
-			if i%3 == 2 {
+			if (i+round/3)%2 < round%3 { // none, half or all of the clients delete
 				succeeded = &deleted
 				err = e.handle(i).Delete(e.ctx, v.key, v.revision)
 			} else {
@@ -104,6 +89,20 @@ func oneWinnerPerRevision(e *env) {
 	}
 }
 
+// racingTime is for how long manyRaces goes on, unless it has done enough before.
+const racingTime = 3 * time.Second
+
+// manyRaces repeats the races, because a server may have only an instant between its check and its write.
+func manyRaces(e *env) {
+	start := time.Now()
+	for n := 0; n < 40 && time.Since(start) < racingTime; n++ {
+		e := e.at("series %d", n)
+		e.id += "-" + strconv.Itoa(n)
+		oneCreatorWins(e)
+		oneWinnerPerRevision(e)
+	}
+}
+
 // number returns the value of a counter.
 func (e *env) number(counter lock.Record) int {
 	n, err := strconv.Atoi(string(counter.Value))
@@ -122,39 +121,4 @@ func (e *env) increment(i int, key string) {
 		}
 		e.want(lock.ErrConflict, err, "an update that lost")
 	}
-}
-
-// noStaleReads has one client write increasing numbers while the others read. A
-// reader loads acknowledged before each Get, so the value must be at least that.
-// After each write, the writer waits for Parallel reads to finish. There are fewer
-// readers than that, each with at most one read in flight, so at least one of those
-// reads began after the write.
-func noStaleReads(e *env) {
-	key := e.key("k")
-	v := e.create(key, "0")
-	var acknowledged, reads atomic.Int64
-	var finished atomic.Bool
-	write := func() {
-		for n := 1; n <= e.Rounds; n++ {
-			v = e.update(v, strconv.Itoa(n))
-			acknowledged.Store(int64(n))
-			for goal := reads.Load() + int64(e.Parallel); reads.Load() < goal && !finished.Load(); {
-				runtime.Gosched()
-			}
-		}
-	}
-	e.clients(func(i int, e *env) {
-		defer finished.Store(true) // the first client to end stops the others
-		if i == 0 {
-			write()
-			return
-		}
-		for !finished.Load() {
-			atLeast := int(acknowledged.Load())
-			if n := e.number(e.get(i, key)); n < atLeast {
-				e.fatalf("write %d was acknowledged before the read began, which returned %d", atLeast, n)
-			}
-			reads.Add(1)
-		}
-	})
 }

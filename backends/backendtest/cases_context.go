@@ -13,17 +13,17 @@ import (
 var contextCases = []Case{
 	{
 		Name:      "canceled-context",
-		Guarantee: "A call with a canceled context returns promptly, with an error that does not misreport the state of the key.",
+		Guarantee: canceledCallsFail,
 		run:       func(e *env) { e.checkCanceledCalls(e.create(e.key("k"), "one"), errCanceled) },
 	},
 	{
 		Name:      "cancel-during-write",
-		Guarantee: "A write that is canceled in flight returns promptly; if its error is definite, it is never applied.",
+		Guarantee: definiteIsProven,
 		run:       func(e *env) { e.raceCancel(errCanceled) },
 	},
 	{
 		Name:      "cancel-cause-is-not-wrapped",
-		Guarantee: "A context cause that is itself a store error does not determine the class of the call's error.",
+		Guarantee: causeProvesNothing,
 		run:       cancelCauseIsNotWrapped,
 	},
 }

@@ -12,27 +12,27 @@ import (
 var dataCases = []Case{
 	{
 		Name:      "empty-key-refused",
-		Guarantee: "Every method rejects the empty key with ErrRefused.",
+		Guarantee: emptyKeyIsRefused,
 		run:       emptyKey,
 	},
 	{
 		Name:      "keys-independent",
-		Guarantee: "Distinct keys never collide; every method rejects an unsupported key with ErrRefused.",
+		Guarantee: keysAreBytes,
 		run:       keysIndependent,
 	},
 	{
 		Name:      "long-keys",
-		Guarantee: "Every method accepts a key of 1024 bytes that has up to 944 after its last slash, whatever its characters.",
+		Guarantee: longKeysWork,
 		run:       longKeys,
 	},
 	{
 		Name:      "values-unchanged",
-		Guarantee: "Values round-trip byte for byte: empty, with zero bytes, not valid UTF-8, 64 KiB.",
+		Guarantee: valuesAreBytes,
 		run:       valuesUnchanged,
 	},
 	{
 		Name:      "buffers-not-shared",
-		Guarantee: "The store neither retains a caller's buffer nor returns one of its own.",
+		Guarantee: slicesAreCopied,
 		run:       buffersNotShared,
 	},
 }

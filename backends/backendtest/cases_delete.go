@@ -7,7 +7,7 @@ import (
 var deleteCases = []Case{
 	{
 		Name:      "delete-stale-conflicts",
-		Guarantee: "Delete with a revision that is not the current one fails with ErrConflict, and deletes nothing.",
+		Guarantee: deleteFails,
 		run: func(e *env) {
 			first := e.create(e.key("k"), "one")
 			second := e.update(first, "two")
@@ -17,7 +17,7 @@ var deleteCases = []Case{
 	},
 	{
 		Name:      "delete-missing",
-		Guarantee: "Delete of a key that does not exist fails with ErrNotFound.",
+		Guarantee: deleteFails,
 		run: func(e *env) {
 			v := e.create(e.key("k"), "one")
 			e.want(lock.ErrNotFound, e.store.Delete(e.ctx, e.key("never"), v.revision), "delete of a key that never existed")
@@ -27,7 +27,7 @@ var deleteCases = []Case{
 	},
 	{
 		Name:      "delete-needs-revision",
-		Guarantee: "Delete without a revision fails with ErrRefused, and deletes nothing.",
+		Guarantee: deleteFails,
 		run: func(e *env) {
 			v := e.create(e.key("k"), "one")
 			e.want(lock.ErrRefused, e.store.Delete(e.ctx, v.key, ""), "delete without a revision")
@@ -36,7 +36,7 @@ var deleteCases = []Case{
 	},
 	{
 		Name:      "delete-then-get",
-		Guarantee: "After a delete, Get fails with ErrNotFound.",
+		Guarantee: deleteRemoves,
 		run: func(e *env) {
 			key := e.key("k")
 			e.delete(e.create(key, "one"))
@@ -45,7 +45,7 @@ var deleteCases = []Case{
 	},
 	{
 		Name:      "create-after-delete",
-		Guarantee: "A deleted key can be recreated, after which a second create conflicts on every handle.",
+		Guarantee: swapWrites,
 		run: func(e *env) {
 			key := e.key("k")
 			for _, e := range e.rounds(e.Rounds) {

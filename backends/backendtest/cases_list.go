@@ -10,7 +10,7 @@ import (
 var listCases = []Case{
 	{
 		Name:      "list-returns-keys",
-		Guarantee: "List returns each key with the prefix once, exactly as written, and no deleted key.",
+		Guarantee: listIsComplete,
 		needs:     needsList,
 		run: func(e *env) {
 			var want []string
@@ -25,7 +25,7 @@ var listCases = []Case{
 	},
 	{
 		Name:      "list-many-keys",
-		Guarantee: "List returns all keys, however many there are.",
+		Guarantee: listIsComplete,
 		needs:     needsList,
 		run: func(e *env) {
 			want := make([]string, 10*e.Rounds) // enough to exceed a small page size, but few enough to stay fast

@@ -10,22 +10,22 @@ import (
 var revisionCases = []Case{
 	{
 		Name:      "update-changes-revision",
-		Guarantee: "A write returns a new revision for the key, and Get then returns the same one.",
+		Guarantee: writesMakeVersions,
 		run:       func(e *env) { distinctRevisions(e, strconv.Itoa) },
 	},
 	{
 		Name:      "identical-write-changes-revision",
-		Guarantee: "Writing an identical value changes the revision.",
+		Guarantee: writesMakeVersions,
 		run:       func(e *env) { distinctRevisions(e, func(int) string { return "same" }) },
 	},
 	{
 		Name:      "revisions-never-repeat",
-		Guarantee: "A revision is not reused after the key is deleted and recreated, so a late write that names it conflicts.",
+		Guarantee: writesMakeVersions,
 		run:       revisionsNeverRepeat,
 	},
 	{
 		Name:      "revision-order",
-		Guarantee: "A later version of a key has a revision that is greater as an unsigned decimal number, across deletions too.",
+		Guarantee: revisionsGrow,
 		needs:     func(s lock.Store) string { return skipUnless(lock.CapabilitiesOf(s).RevisionOrder, "RevisionOrder") },
 		run:       revisionOrder,
 	},

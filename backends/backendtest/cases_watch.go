@@ -11,7 +11,7 @@ import (
 var watchCases = []Case{
 	{
 		Name:      "wait-returns-immediately",
-		Guarantee: "Wait returns immediately if the revision already differs, with the current record or ErrNotFound.",
+		Guarantee: waitReturns,
 		needs:     needsWatch,
 		run: func(e *env) {
 			first := e.create(e.key("k"), "one")
@@ -26,7 +26,7 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-sees-change",
-		Guarantee: "Wait returns when the key is written, with the version written.",
+		Guarantee: waitReturns,
 		needs:     needsWatch,
 		run: func(e *env) {
 			v := e.create(e.key("k"), "start")
@@ -39,7 +39,7 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-sees-creation",
-		Guarantee: "Wait with an empty revision returns when the key is created or recreated.",
+		Guarantee: waitSeesCreation,
 		needs:     needsWatch,
 		run: func(e *env) {
 			key := e.key("k")
@@ -53,7 +53,7 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-sees-deletion",
-		Guarantee: "Wait returns ErrNotFound when the key is deleted.",
+		Guarantee: waitReturns,
 		needs:     needsWatch,
 		run: func(e *env) {
 			key := e.key("k")
@@ -67,7 +67,7 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-wakes-all",
-		Guarantee: "A change wakes every waiter on the key, through every handle.",
+		Guarantee: waitReturns,
 		needs:     needsWatch,
 		run: func(e *env) {
 			v := e.create(e.key("k"), "one")
@@ -76,7 +76,7 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-ignores-other-keys",
-		Guarantee: "A change of one key does not end a Wait on another.",
+		Guarantee: waitReturns,
 		needs:     needsWatch,
 		run: func(e *env) {
 			v, longer := e.create(e.key("k"), "one"), e.key("k/longer")
@@ -96,13 +96,13 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-misses-nothing",
-		Guarantee: "A client that waits again from the last revision it received always reaches the latest version.",
+		Guarantee: waitReturns,
 		needs:     needsWatch,
 		run:       waitMissesNothing,
 	},
 	{
 		Name:      "wait-cancel",
-		Guarantee: "A blocked Wait returns promptly when its context is canceled, with the context's cause.",
+		Guarantee: waitEnds,
 		needs:     needsWatch,
 		run: func(e *env) {
 			v := e.create(e.key("k"), "one")
@@ -117,7 +117,7 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-canceled-context",
-		Guarantee: "A Wait whose context is already canceled returns promptly, with the context's cause.",
+		Guarantee: waitEnds,
 		needs:     needsWatch,
 		run: func(e *env) {
 			canceled, cancel := e.cancelable()
@@ -127,7 +127,7 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-cancel-spares-others",
-		Guarantee: "Canceling a Wait does not affect other waiters on its key.",
+		Guarantee: waitEnds,
 		needs:     needsWatch,
 		run: func(e *env) {
 			v := e.create(e.key("k"), "one")
@@ -144,7 +144,7 @@ var watchCases = []Case{
 	},
 	{
 		Name:      "wait-no-goroutine-leak",
-		Guarantee: "Canceled waits do not leak goroutines.",
+		Guarantee: waitEnds,
 		needs:     needsWatch,
 		run:       waitNoGoroutineLeak,
 	},

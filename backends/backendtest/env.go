@@ -19,6 +19,8 @@ type env struct {
 	id    string // a random part of every key, so that runs can share a store
 	ctx   context.Context
 	where string // the beginning of the message of a failure
+	// guarantee is the sentence of the contract that a failure breaks. It is empty while a case only prepares.
+	guarantee string
 
 	// These are shared by all copies of an env.
 	keys    *sync.Map  // the set of keys to delete after the case
@@ -32,13 +34,30 @@ type version struct {
 	value    string
 }
 
+func versionOf(key string, r lock.Record) version { return version{key, r.Revision, string(r.Value)} }
+
+func (v version) String() string {
+	if v.revision == "" {
+		return "no record"
+	}
+	return fmt.Sprintf("%s at revision %q", show([]byte(v.value)), v.revision)
+}
+
 // fatalf fails the case, and ends the calling goroutine.
 func (e *env) fatalf(format string, args ...any) {
 	select {
-	case e.failure <- fmt.Errorf("%s%w", e.where, fmt.Errorf(format, args...)):
+	case e.failure <- quote(fmt.Errorf("%s%w", e.where, fmt.Errorf(format, args...)), e.guarantee):
 	default:
 	}
 	runtime.Goexit()
+}
+
+// quote adds a sentence of the contract to err, unless the sentence is empty.
+func quote(err error, sentence string) error {
+	if sentence == "" {
+		return err
+	}
+	return fmt.Errorf("%w\nThe contract (lock/store.go) says: \"%s\"", err, sentence)
 }
 
 // must fails the case if a call has failed.
@@ -61,6 +80,29 @@ func (e *env) at(format string, args ...any) *env {
 	inner := *e
 	inner.where += fmt.Sprintf(format, args...) + ": "
 	return &inner
+}
+
+// under returns a copy of e whose failures break the given sentence of the contract.
+func (e *env) under(guarantee string) *env {
+	inner := *e
+	inner.guarantee = guarantee
+	return &inner
+}
+
+// through returns a copy of e whose only handle is store.
+func (e *env) through(store lock.Store) *env {
+	inner := *e
+	inner.store, inner.Other = store, nil
+	return &inner
+}
+
+// sleep waits for d, unless the case ends first.
+func (e *env) sleep(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-e.ctx.Done():
+		e.under("").fatalf("%w", context.Cause(e.ctx))
+	}
 }
 
 // rounds yields the numbers from 0 to n-1, each with an env whose failures name that round.
@@ -135,7 +177,7 @@ func (e *env) runUntil(ctx context.Context, f func()) error {
 // mustReturn returns the error of a call that uses ctx. It fails the case if the call ignores the end of ctx.
 func (e *env) mustReturn(ctx context.Context, call func() error) error {
 	var err error
-	e.must(e.runUntil(ctx, func() { err = call() }), "the store hangs")
+	e.under(callsEnd).must(e.runUntil(ctx, func() { err = call() }), "the store hangs")
 	return err
 }
 
@@ -201,17 +243,28 @@ func (e *env) checkRecord(got lock.Record, want version) {
 // checkStored checks that both handles read v.
 func (e *env) checkStored(v version) {
 	for i := range 2 {
-		e := e.at("handle %d", i)
-		e.checkRecord(e.get(i, v.key), v)
+		e.at("handle %d", i).checkRead(i, v)
 	}
 }
 
 // checkMissing checks that both handles report key as not found.
-func (e *env) checkMissing(key string) {
-	for i := range 2 {
-		_, err := e.handle(i).Get(e.ctx, key)
-		e.at("handle %d", i).want(lock.ErrNotFound, err, "get")
+func (e *env) checkMissing(key string) { e.checkStored(version{key: key}) }
+
+// checkRead checks that handle i reads v.
+func (e *env) checkRead(i int, v version) {
+	record, err := e.handle(i).Get(e.ctx, v.key)
+	if err == nil || errors.Is(err, lock.ErrNotFound) {
+		// Nearly every case reads what it has written. If a write finds v, then the read is to blame.
+		if record.Revision != v.revision && e.tryWrite(0, v.key, v.revision) == nil {
+			e.under(getIsCurrent).fatalf("a stale read: Get found %s, but the key had %s", versionOf(v.key, record), v)
+		}
 	}
+	if v.revision == "" {
+		e.want(lock.ErrNotFound, err, "get")
+		return
+	}
+	e.must(err, "get")
+	e.checkRecord(record, v)
 }
 
 // show formats a value, truncating a long one.

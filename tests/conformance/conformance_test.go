@@ -1,15 +1,18 @@
 package conformance_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/servers/sdk"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
@@ -35,6 +38,7 @@ func TestAllBackends(t *testing.T) {
 				test func(*testing.T, backend.Instance)
 			}{
 				{"contract", func(t *testing.T, opened backend.Instance) { testContract(t, k.Name, opened) }},
+				{"extended contract", testExtendedContract},
 				{"hand-off", testHandOff},
 				{"mutual exclusion", testMutualExclusion},
 				{"takeover", testTakeover},
@@ -82,6 +86,30 @@ func testContract(t *testing.T, name string, opened backend.Instance) {
 		contract = storetest.ContractWithoutScan
 	}
 	contract(t, connectStore(t, opened, 0, ""), connectStore(t, opened, 1, ""))
+}
+
+// The cases break connections, and look for stale reads after long pauses.
+func testExtendedContract(t *testing.T, opened backend.Instance) {
+	slow.Test(t)
+	open := func(ctx context.Context, address string) (lock.Store, func(), error) {
+		if address == opened.Address(0) {
+			address = ""
+		}
+		c, err := opened.Connect(ctx, 0, address)
+		if err != nil {
+			return nil, nil, err
+		}
+		return c.Store, c.Close, nil
+	}
+	store := connectStore(t, opened, 0, "")
+	options := backendtest.Options{Other: connectStore(t, opened, 1, ""), Timeout: storetest.Timeout}
+	for _, c := range backendtest.ExtendedCases(opened.Address(0), open) {
+		t.Run(c.Name, func(t *testing.T) {
+			if err := c.Run(t.Context(), store, options); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 }
 
 func testHandOff(t *testing.T, opened backend.Instance) {
