@@ -85,8 +85,8 @@ waiting client has the lock. The failures are:
   none                counts how often a healthy holder loses its lock` + faultHelp + `
 
 After --, an unmodified program runs as replicas, as in locksim probe, and the
-time is the gap in its work. Its failures are crash, partition, pause and
-terminate, which sends SIGTERM.`,
+time lasts until another replica works. Its failures are crash, partition, pause
+and terminate, which sends SIGTERM.`,
 		Example: `  lockbench failover
   lockbench failover --failures crash --latency 0,50ms,150ms
   lockbench failover --failures none --packet-loss 5% --duration 10m

@@ -51,7 +51,7 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		t.remark = result.Refuted
 		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s.", best.ttl, refutation)), nil
 	}
-	if t.trialOverloaded || best.undisturbed.overloaded() {
+	if t.lastRound.overloaded() || best.undisturbed.overloaded() {
 		// A stall can also help a lock to pass, for example by delaying the waiter or the server's expiry.
 		t.Incomplete = true
 		t.marked = best

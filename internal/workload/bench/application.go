@@ -3,7 +3,7 @@ package bench
 // This file has the Failover benchmark for an application. An application is an unmodified
 // executable that runs as several replicas, which either elect a leader or share tasks from a
 // queue. The application's lock cannot be called directly. So the benchmark makes the working
-// replica fail, and times the interruption of the work. In this file, a trial is one such
+// replica fail, and times how soon another one works. In this file, a trial is one such
 // experiment. It gives at most one sample.
 
 import (
@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -101,8 +100,8 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	b.Server = calm.Server
 	failures := c.applicationFailures(calm)
 	m := calm.Scenario.Probe.Profile
-	step := leader.Leader  // what the replica is doing when it fails
-	add := (*tally).addGap // takes the sample from a trial
+	step := leader.Leader       // what the replica is doing when it fails
+	add := (*tally).addTakeover // takes the sample from a trial
 	params := leader.Params
 	if s.Kind == history.KindTasks {
 		if m.Permanent {
@@ -193,34 +192,34 @@ func (t *tally) addRedelivery(r *executor.Result) {
 	}
 }
 
-// addGap adds the sample of a trial in which the replicas elect a leader. The sample is the time
-// from the failed replica's last work until another replica takes over. A replica has taken over
-// when it works, or when it exits successfully because nothing is left to do (see
-// worklog.Progress). If no replica takes over, the trial gives no sample, and t counts it
+// addTakeover adds the sample of a trial in which the replicas elect a leader. The sample is the time
+// from the failure until another replica takes over, even if a leader that is cut off goes on working
+// meanwhile. A replica has taken over when it works, or when it exits successfully because nothing is
+// left to do (see worklog.Progress). If no replica takes over, the trial gives no sample, and t counts it
 // separately as "stuck".
-func (t *tally) addGap(r *executor.Result) {
-	var last int64
+func (t *tally) addTakeover(r *executor.Result) {
+	if len(r.Firings) == 0 {
+		return // nothing has failed
+	}
+	failed := r.Firings[0].At
 	advances := worklog.Progress(r.Params.Profile.Work)
 	for _, e := range r.History {
-		if e.Client == script.Victim && e.Op == history.OpWork {
-			last = e.At
-		}
-		if advances(e) && e.Client != script.Victim {
-			t.add(time.Duration(e.At - last))
+		if advances(e) && e.Client != script.Victim && e.Time() >= failed {
+			t.add(e.Time() - failed)
 			return
 		}
 	}
-	t.addStuck(r.Params.TTL)
+	t.addStuck(r.Params.End - failed)
 }
 
-// gapAnswer returns the sentence that sums up the result for an application. It describes the first
+// applicationAnswer returns the sentence that sums up the result for an application. It describes the first
 // kind of failure that was measured.
-func gapAnswer(a *subjects.Application, cells []result.Cell) string {
+func applicationAnswer(a *subjects.Application, cells []result.Cell) string {
 	if len(cells) == 0 {
 		return ""
 	}
 	failure := cells[0].Label(result.FailureLabel)
-	what := "Gap in the work"
+	what := "Failover"
 	if a.HasTasks() {
 		what = "Wait of an interrupted task"
 	}

@@ -91,7 +91,7 @@ func Failover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
 	b := newBenchmark(result.Failover, c.Target)
 	if c.Subject.Application != nil {
 		err := b.applicationFailover(ctx, c)
-		return b.finish(ctx, err, gapAnswer(c.Subject.Application, b.Cells))
+		return b.finish(ctx, err, applicationAnswer(c.Subject.Application, b.Cells))
 	}
 	err := b.failover(ctx, c, func(f fault.Effect, faults fault.Plan) []result.Label {
 		return slices.Concat(

@@ -86,8 +86,8 @@ func (c TuneConfig) Forecast() string {
 		text += fmt.Sprintf(", of which %s repeat each outage %d times", humanize.TimeLeft(final), finalOutages)
 	}
 	if len(c.TTLs) == 0 {
-		text += fmt.Sprintf(". If a ttl of about %s misses the needs, each further one adds %s",
-			f.final, humanize.TimeLeft(searchRounds*f.round(f.final)))
+		text += fmt.Sprintf(". That allows for %s; each further one adds about %s",
+			humanize.Counted(len(f.searches), "ttl"), humanize.TimeLeft(searchRounds*f.round(f.final)))
 	}
 	return text + "."
 }

@@ -83,7 +83,7 @@ func TestOverloadedTrialConfirmsNothing(t *testing.T) {
 	for name, overload := range map[string]func(*tuner){
 		"":                func(*tuner) {},
 		"the search":      func(t *tuner) { t.measured[0].undisturbed.stalled = 24 * time.Hour },
-		"the final trial": func(t *tuner) { t.trialOverloaded = true },
+		"the final trial": func(t *tuner) { t.lastRound = tally{elapsed: time.Second, stalled: time.Second} },
 	} {
 		c := TuneConfig{Target: Target{Subject: reference.Subject(), Backend: "sim"}, Needs: result.Needs{Survive: time.Second / 2}}
 		tuner := &tuner{benchmark: newBenchmark(result.Tune, c.Target), c: c}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/sim"
 )
 
 func TestKeptLead(t *testing.T) {
@@ -28,5 +30,16 @@ func TestKeptLead(t *testing.T) {
 		if got := keptLead(h, time.Second, 8*time.Second, 3*time.Second); got != want {
 			t.Errorf("%s: got %v", timeline, got)
 		}
+	}
+}
+
+func TestWorkOfCutOffLeaderDoesNotShortenFailover(t *testing.T) {
+	r := &executor.Result{Params: history.Params{Profile: &history.Profile{}}, Firings: []sim.Firing{{At: time.Second}}}
+	for second, client := range []int{0, 0, 0, 0, 1} {
+		r.History = append(r.History, history.Event{At: int64(second) * int64(time.Second), Client: client, Op: history.OpWork})
+	}
+	var got tally
+	if got.addTakeover(r); len(got.samples) != 1 || got.samples[0] != 3*time.Second {
+		t.Errorf("the samples are %v, want 3s", got.samples)
 	}
 }

@@ -261,8 +261,6 @@ type tuner struct {
 	// holder lost its lock or a failover was too slow in that round, the stalls may be to blame
 	// rather than the setting.
 	lastRound tally
-	// trialOverloaded is set if the host was overloaded in any round of the final trial.
-	trialOverloaded bool
 	// ahead is the work that is expected after the setting that is being measured.
 	ahead forecast
 }
@@ -416,12 +414,12 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 	}
 	t.ahead.searches, t.ahead.finalRounds = nil, 0
 	err = t.withRig(ctx, target, nil, func(rig) error { return nil }, func(r rig) (err error) {
-		for round, n := 0, t.c.finalRounds(); round < n && refutation == "" && err == nil; round++ {
+		// After an overloaded round, no further one could confirm the setting.
+		for round, n := 0, t.c.finalRounds(); round < n && refutation == "" && err == nil && !t.lastRound.overloaded(); round++ {
 			t.lastRound = tally{}
 			err = t.playRound(set.ttl, "final trial, round", round, n, func() error {
 				return r.finalRound(set, round, lengths, &t.lastRound)
 			})
-			t.trialOverloaded = t.trialOverloaded || t.lastRound.overloaded()
 			refutation = set.refutation(length)
 		}
 		return err

@@ -130,7 +130,7 @@ func (t *table) addTuneColumns() {
 		}
 	}
 	if len(outages) > 0 {
-		t.Legend = append(t.Legend, strings.Join(outages, ", ")+": the longest survived, to within ttl/27.")
+		t.Legend = append(t.Legend, strings.Join(outages, ", ")+": the longest survived in one try, to within ttl/27. A try can be lucky.")
 	}
 	const skewLegend = "the difference between wall clocks that breaks mutual exclusion"
 	t.add(column{Name: "skew", Number: true, Optional: true, legend: skewLegend}, func(c result.Cell) string {
