@@ -92,6 +92,7 @@ var extraBugs = []bug{
 	{"deletes in two steps", "one-winner-per-revision", func() lock.Store { return &checkThenDelete{Store: memory.New(), every: 1} }},
 	{"rarely deletes in two steps", "many-races", func() lock.Store { return &checkThenDelete{Store: memory.New(), every: 250} }},
 	{"reads one write behind", "no-stale-reads", func() lock.Store { return &staleReads{Store: memory.New()} }},
+	{"joins a read that is in flight", "no-stale-reads", func() lock.Store { return &sharedReads{Store: memory.New()} }},
 	{"Wait blocks on a stale revision", "wait-returns-immediately", func() lock.Store { return missesEarlierChange{memory.New()} }},
 	{"Wait never wakes", "wait-sees-creation", func() lock.Store { return neverWakes{memory.New()} }},
 	{"Wait never wakes", "wait-misses-nothing", func() lock.Store { return neverWakes{memory.New()} }},

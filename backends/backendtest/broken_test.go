@@ -248,6 +248,22 @@ func (s *staleReads) CompareAndSwap(ctx context.Context, key string, old lock.Re
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
+// sharedReads answers a Get with the result of one that is already in flight, and whose reply is slow.
+type sharedReads struct {
+	*memory.Store
+	flights sync.Map
+}
+
+func (s *sharedReads) Get(ctx context.Context, key string) (lock.Record, error) {
+	flight, _ := s.flights.LoadOrStore(key, sync.OnceValues(func() (lock.Record, error) {
+		defer s.flights.Delete(key)
+		record, err := s.Store.Get(ctx, key)
+		<-time.After(100 * time.Microsecond)
+		return record, err
+	}))
+	return flight.(func() (lock.Record, error))()
+}
+
 type prefixed struct{ *memory.Store }
 
 func (s prefixed) Get(ctx context.Context, key string) (lock.Record, error) {

@@ -33,16 +33,18 @@ var readCases = []Case{
 // reader loads acknowledged before each Get, so the value must be at least that.
 // After each write, the writer waits for Parallel reads to finish. There are fewer
 // readers than that, each with at most one read in flight, so at least one of those
-// reads began after the write.
+// reads began after the write. The writer also reads at once, while older reads are
+// still in flight, because a store may answer it with one of those.
 func noStaleReads(e *env) {
 	key := e.key("k")
 	v := e.create(key, "0")
 	var acknowledged, reads atomic.Int64
 	var finished atomic.Bool
 	write := func() {
-		for n := 1; n <= e.Rounds; n++ {
+		for n := 1; n <= 4*e.Rounds; n++ {
 			v = e.update(v, strconv.Itoa(n))
 			acknowledged.Store(int64(n))
+			e.checkStored(v)
 			for goal := reads.Load() + int64(e.Parallel); reads.Load() < goal && !finished.Load(); {
 				runtime.Gosched()
 			}
