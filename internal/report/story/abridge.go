@@ -192,7 +192,8 @@ func nearest(lines []*Line, direction int, matches func(int) bool) (found []int)
 	return found
 }
 
-// abridge returns the essential lines and the limit others of the highest rank. Within a rank it prefers later ones.
+// abridge returns the essential lines and the limit others of the highest rank. Within a rank it prefers later ones,
+// or those near the first fault if no line is essential, as in a probe that has passed.
 // Of what precedes the first essential line, it keeps only the last leadIn lines and those that are deciding.
 func abridge(lines []*Line, limit, leadIn int) (kept []*Line) {
 	ranks, first := rank(lines), slices.IndexFunc(lines, (*Line).essential)
@@ -205,7 +206,14 @@ func abridge(lines []*Line, limit, leadIn int) (kept []*Line) {
 			limit++
 		}
 	}
-	slices.SortFunc(order, func(a, b int) int { return cmp.Or(cmp.Compare(ranks[b], ranks[a]), cmp.Compare(b, a)) })
+	focus := slices.IndexFunc(lines, func(l *Line) bool { return l.Faulted })
+	if first >= 0 || focus < 0 {
+		focus = len(lines)
+	}
+	distance := func(i int) int { return max(i-focus, focus-i) }
+	slices.SortStableFunc(order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(ranks[b], ranks[a]), cmp.Compare(distance(a), distance(b)))
+	})
 	for _, i := range slices.Sorted(slices.Values(order[:min(limit, len(order))])) {
 		kept = append(kept, lines[i])
 	}

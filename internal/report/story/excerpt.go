@@ -233,6 +233,10 @@ func (x *excerpt) eventLines() (lines []*Line) {
 		if cited {
 			l.Cited = []int{i}
 		}
+		if n := len(lines) - 1; n >= 0 && undoes(e, lines[n].event) {
+			l.Text, l.Cited = "still considers itself the holder", append(lines[n].Cited, l.Cited...)
+			lines = lines[:n]
+		}
 		switch {
 		case e.Fault != nil:
 			l.Faulted, l.effect, l.redundant = true, e.Fault.Effect, !x.hasFault(e)
@@ -249,6 +253,11 @@ func (x *excerpt) eventLines() (lines []*Line) {
 		lines = append(lines, l)
 	}
 	return lines
+}
+
+// undoes reports whether e resumes a hold at the very time at which it has expired. The client has then never given it up.
+func undoes(e, earlier *history.Event) bool {
+	return e.Op == history.OpResume && earlier.Op == history.OpExpire && e.Grant == earlier.Grant && e.Time() == earlier.Time()
 }
 
 // tookEffect returns when a fault began or ended. The end is recorded afterwards, when its target may have gone on.

@@ -397,3 +397,26 @@ func TestRepeatedErrorIsCounted(t *testing.T) {
 	}
 	r.want(t, 4, `acquire fails: the connection is closed.*x20 until`)
 }
+
+func TestHoldWithoutGapIsOneLine(t *testing.T) {
+	r := newProbe().call(0, history.OpAcquire, "SET lock-1")
+	r.event(0, history.OpExpire, history.Info).Grant = 1
+	r.now -= time.Millisecond
+	r.event(0, history.OpResume, history.Info).Grant = 1
+	r.cite()
+	r.call(1, history.OpAcquire, "SET lock-1").cite()
+	r.want(t, 10, "still considers itself the holder", "!no longer holds")
+}
+
+func TestPassingProbeIsToldAroundItsFault(t *testing.T) {
+	r := newProbe()
+	r.inject(0, fault.Pause)
+	r.call(1, history.OpAcquire, "SET lock-1").call(1, history.OpRelease, "DEL lock-1")
+	for range 10 {
+		r.call(2, history.OpAcquire, "SET lock-1").call(2, history.OpRelease, "DEL lock-1")
+	}
+	s := Of(finding.Finding{Run: &r.Result}, 5)
+	if !slices.ContainsFunc(s.Lines, func(l *Line) bool { return l.Client == 1 }) {
+		t.Error("the story omits the client that acquired right after the fault")
+	}
+}

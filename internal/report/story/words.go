@@ -117,6 +117,9 @@ func describeValue(e *history.Event) string {
 		if e.TTL <= 0 {
 			return "is told that it does not hold the lock"
 		}
+		if e.TTL == 1 { // for an unknown time; see history.OpAsk
+			return "is told that it holds the lock"
+		}
 		return "is told that it holds the lock for " + humanize.Duration(e.TTL)
 	case history.OpClaim:
 		if e.TTL == 0 {

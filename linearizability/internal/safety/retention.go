@@ -135,7 +135,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 		s.Kind = verdict.LeaseLost
 		s.Note = "loses a valid lease"
 		p.Report(s, []int{h.Began, h.Ended},
-			"lost the lock %s after its grant, which no fault explains", index.Text(at-h.Acquire.To))
+			"lost the lock %s after its grant, although it had no fault itself", index.Text(at-h.Acquire.To))
 	}
 }
 
