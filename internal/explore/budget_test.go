@@ -103,3 +103,17 @@ func TestBudgetDoesNotMakeAListedBugNew(t *testing.T) {
 		})
 	}
 }
+
+func TestGuessedProfileIsNotReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := fakeQueue{measure: func(ctx context.Context, e *workload.Exploration) error {
+			e.Profile.Takeover = scenario.Duration(time.Second)
+			_, err := e.Measure(workload.Assignment{Probe: queueProbes()[3]})(ctx)
+			return err
+		}}
+		s, err := explore.RunWorkload(t.Context(), timedQueue{fakeQueue: q}, subjects.Subject{}, scenario.Scenario{}, explore.Config{Budget: time.Second})
+		if err != nil || s.Profile.Takeover != 0 {
+			t.Errorf("got %+v, %v", s, err)
+		}
+	})
+}

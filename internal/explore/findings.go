@@ -321,7 +321,9 @@ func (e *engine) summarize() *Summary {
 	}
 	s.Server = e.Server
 	s.Contract = e.subject.ContractFor(e.scenario.Promises(e.subject))
-	s.Profile = e.Profile
+	if e.Measured { // until then, a part of the profile is a guess
+		s.Profile = e.Profile
+	}
 	s.Calls = e.Calls
 	s.Coverage = e.Coverage
 	s.Seen = e.Seen

@@ -111,16 +111,30 @@ func (f *probeFlags) register(fl *pflag.FlagSet) {
 	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request; for a program after --, the lease that it uses")
 	registerProcesses(fl, &f.processes)
 	fl.BoolVar(&f.strict, "strict", false, "treat warnings and limitations as violations")
-	fl.BoolVar(&f.failFast, "fail-fast", false, "stop at the first confirmed violation that the baseline does not accept")
+	fl.BoolVar(&f.failFast, "fail-fast", false,
+		"stop at the first confirmed violation that the baseline does not accept; a library is measured to the end first")
 	fl.DurationVar(&f.budget, "budget", 0, "stop after this long, if the probes have not ended by then")
 	fl.IntVar(&f.depth, "depth", script.Depth, "run all scripts of a library with up to this many calls; each further call gives about ten times as many")
 	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
 	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
-	fl.StringSliceVar(&f.only, "only", nil, "run only the probe with this `name`, or else those that begin with it; may be repeated")
+	fl.StringArrayVar(&f.only, "only", nil,
+		"run only the probe with this `name` or in this finding's ID, or else those that begin with it; may be repeated")
 	f.application.Register(fl)
 	f.output.register(fl)
 	fl.Lookup("out").Usage = "run folder to write (default runs/SUBJECT-BACKEND-probe)"
 	fl.Lookup("verbose").Usage = "print every step of each finding, and the probes that were not reached"
+}
+
+// probeNames returns the names in the values of --only. A value is a list of names with commas between
+// them, or the ID of a finding, which has the name of its probe after its first colon.
+func probeNames(values []string) (names []string) {
+	for _, value := range values {
+		if parts := strings.Split(value, ":"); len(parts) > 1 {
+			value = parts[1]
+		}
+		names = append(names, strings.Split(value, ",")...)
+	}
+	return names
 }
 
 func (f *probeFlags) validate() error {
@@ -131,7 +145,7 @@ func (f *probeFlags) validate() error {
 		return fmt.Errorf("--depth is %d and must be at least %d; to run fewer probes, give --only or --budget", f.depth, script.Depth)
 	case f.depth > script.Depth && (f.application.Given() || len(f.only) > 0):
 		return errors.New("--depth adds scripts to a whole run of a library, so it takes neither --only nor a program after --")
-	case slices.Contains(f.only, ""):
+	case slices.Contains(probeNames(f.only), ""):
 		return errors.New("--only is empty; give the name of a probe, or its beginning")
 	case f.updateBaseline && f.baseline == "":
 		return errors.New("--update-baseline needs --baseline FILE")
@@ -171,7 +185,10 @@ func (f *probeFlags) arguments(except ...string) (args []string) {
 }
 
 func (f *probeFlags) config() (c explore.Config, err error) {
-	c = explore.Config{Backends: lookup.Live(), Strict: f.strict, FailFast: f.failFast, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
+	c = explore.Config{
+		Backends: lookup.Live(), Strict: f.strict, FailFast: f.failFast, Only: probeNames(f.only),
+		Budget: f.budget, Exhaustive: f.baseline != "",
+	}
 	c.AdviseOnLease = f.adviseOnLease
 	c.Depth = f.depth
 	if f.baseline == "" {
@@ -221,7 +238,7 @@ func (f *probeFlags) checkOnly() error {
 	if f.application.Given() {
 		subject.Application = &f.application.Application
 	}
-	if err := explore.CheckOnly(subject, f.only); err != nil {
+	if err := explore.CheckOnly(subject, probeNames(f.only)); err != nil {
 		return fmt.Errorf("--only: %w\nlocksim probe --list prints the names of the probes", err)
 	}
 	return nil

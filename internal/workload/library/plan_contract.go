@@ -69,7 +69,8 @@ func (e *planner) wrongLeaseKind() string {
 	switch {
 	case m.Permanent:
 	case kind == history.Fixed && m.Renewed:
-		return `the lease is declared fixed, but it did not expire while it was held; declare it "renewed" or "connection"`
+		return "the lease is declared fixed, but it did not expire while it was held; " +
+			`unless the library sets a wrong expiry, declare it "renewed" or "connection"`
 	case kind == history.Connection && !m.Deadline && m.Lease.D() > timing.OutlastsCrash(e.Scenario.TTL.D()):
 		return "the lease is declared to end with its connection, but it outlasted a crash; " + declareExpiry
 	}
