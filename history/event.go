@@ -107,6 +107,8 @@ type Options struct {
 	// Background means that the lock started a renewal by itself, instead of the caller. It is set
 	// on the invoke.
 	Background bool `json:"background,omitzero"`
+	// Confirmed, on an ask, means that the library itself called the lease valid, without regard to its deadline.
+	Confirmed bool `json:"confirmed,omitzero"`
 	// Fenced, on a read or write, means that the resource compared tokens.
 	Fenced bool `json:"fenced,omitzero"`
 	// Claims, on an OpRequest, means that the server handed Task to the replica, which may not have
@@ -238,6 +240,7 @@ func (e *Event) misplacedField() string {
 	check("try", e.Try, e.is(invokeOnly, OpAcquire))
 	check("has_limit", e.HasLimit, e.is(invokeOnly, OpAcquire))
 	check("auto_renew", e.AutoRenew, e.is(okOnly, OpAcquire))
+	check("confirmed", e.Confirmed, e.Op == OpAsk)
 	check("background", e.Background, e.is(invokeOnly, OpRenew))
 	check("fenced", e.Fenced, e.is(anyPhase, OpRead, OpWrite))
 	check("held", e.Held, e.is(failOrInfo, OpAcquire) || e.is(failOnly, OpExit))

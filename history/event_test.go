@@ -84,6 +84,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		"NotApplied":                  "acquire info,renew info,release info",
 		"NotApplied NotAfter=1":       "",
 		"HasLimit":                    "acquire invoke",
+		"Confirmed":                   "ask ok",
 		"Background":                  "renew invoke",
 		"Requests=1":                  calls("ok") + calls("fail") + calls("info"),
 		"Refused":                     calls("fail") + calls("info") + "exit fail",

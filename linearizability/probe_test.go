@@ -587,6 +587,11 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; release c1 1001-1002; renew c0 300-1101", "(stale-holder)"},
 	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; release c1 1001-1002; extend! c0 1100-1101", "stale-renewal"},
 	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; release c1 1001-1002; acquire c0 1003-1004; extend! c0 1100-1101 Grant=1", ""},
+	// A lease may outlast its deadline, but not while another client holds the lock.
+	{"fixed deadline; acquire c0 0-1; expire c0 990; ask c0 996 NotBefore=995 TTL=1 Confirmed; acquire c1 3-1000", ""},
+	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; ask c0 1002 NotBefore=995 TTL=1 Confirmed", ""},
+	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; ask c0 1002 NotBefore=1001 TTL=1 Confirmed", "wrong-validity"},
+	{"fixed deadline; acquire c0 0-1; expire c0 990; ask c0 996 NotBefore=995 TTL=1", "wrong-validity"},
 	// The loss signal does not follow a successful release of a valid lease.
 	{"renewed signal; acquire c0 0-1; delay! c0 2-20; release c0 5-10; lost c0 21", "lost-after-release"},
 	{"renewed signal; acquire c0 0-1; release c0 5-10; lost c0 9", ""},

@@ -69,7 +69,7 @@ var descriptions = map[SymptomKind]Description{
 	LateWork:         {Title: "A replica works without the lock", Effect: "lets a replica work without the lock"},
 	Overwrite:        {Title: "A valid lease is overwritten", Effect: "overwrites a valid lease"},
 	LateNotice:       {Title: "The loss signal comes later than promised", Effect: "delays the loss signal"},
-	WrongValidity:    {Title: "A lease is wrong about whether it is valid", Effect: "makes a lease wrong about its validity"},
+	WrongValidity:    {Title: "A lease is wrong about whether it is valid", Effect: "makes a lease wrong about its validity", NamesCause: true},
 	EarlyLoss:        {Title: "A lease is reported lost sooner than promised", Effect: "ends a lease sooner than promised"},
 	TokenOrder: {
 		Title:  "A later holder's token is not greater",

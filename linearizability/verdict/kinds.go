@@ -25,8 +25,8 @@ const (
 	// LateNotice means that a lock that promises LossNotice did not signal a loss within
 	// history.Params.NoticeSlack.
 	LateNotice SymptomKind = "late-notice"
-	// WrongValidity means that a lease said that it was valid after it had ended for its holder, or
-	// that it was not valid while its holder still relied on it.
+	// WrongValidity means that a lease said that it was valid after it had ended for its holder or
+	// another client had taken over, or that it was not valid while its holder still relied on it.
 	WrongValidity SymptomKind = "wrong-validity"
 	// StaleToken means that a former holder, whose lease has ended, has a fencing token at least as
 	// great as the current holder's. A resource then cannot reject the former holder.

@@ -39,11 +39,13 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	defer g.c.mu.Unlock()
 	// Record the library's answer as an OpAsk event, unless an earlier Refresh has done so. The
 	// checker takes the event as proof that the current hold lasted until the time of the query. So
-	// ignore a query from before that hold began (g.heldSince).
-	if g.holds() && confirmed > g.confirmedAt && began >= g.heldSince {
+	// ignore a query from before that hold began (g.heldSince). An answer after the deadline is recorded too,
+	// because a caller may trust it.
+	if !g.ended && !g.c.dead && confirmed > g.confirmedAt && began >= g.heldSince {
 		g.confirmedAt = confirmed
 		e := g.eventOf(history.OpAsk, history.OK)
 		e.TTL = 1 // a positive TTL means valid; the real time left is unknown
+		e.Confirmed = true
 		e.NotBefore = int64(began)
 		g.c.run.add(e)
 	}

@@ -448,7 +448,7 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 		// The new hold gets no token, because the library may have taken a new lease.
 		b.beginHold(i, e, g)
 	case history.OpAsk:
-		if e.TTL > 0 { // the answer is that the lease is valid
+		if e.TTL > 0 && e.Earliest() <= h.To { // the answer is that the lease is valid
 			h.Confirmed = e.Earliest()
 			h.Confirmation = i
 		}

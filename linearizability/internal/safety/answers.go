@@ -62,12 +62,9 @@ func wrongAnswer(p *timeline.Pass, i, cause int, size time.Duration, format stri
 // grant. If the hold had ended before the query was made, checkValid records a violation.
 func checkValid(p *timeline.Pass, i int, holds []*index.Hold) {
 	e := &p.Index.Events[i]
-	// The answer is about the last hold that had begun by the time of the query.
-	h := holds[0]
-	for _, resumed := range holds[1:] {
-		if resumed.From <= e.Time() {
-			h = resumed
-		}
+	h := holdAt(holds, e.Time())
+	if mayOutlastDeadline(p, h, e) {
+		return
 	}
 	end := h.Known        // when the holder certainly knew that the hold had ended
 	since := e.Earliest() // the earliest time to which the answer can refer
@@ -83,6 +80,46 @@ func checkValid(p *timeline.Pass, i int, holds []*index.Hold) {
 		}
 		wrongAnswer(p, i, h.Ended, since-end, "valid for %s, but it ended at %s (%s)",
 			index.Text(e.TTL), index.Text(end), cmp.Or(reason[h.EndOp], h.EndOp.String()))
+	}
+}
+
+// holdAt returns the hold to which an answer at the given time refers: the last of holds that had begun by then.
+func holdAt(holds []*index.Hold, at time.Duration) *index.Hold {
+	h := holds[0]
+	for _, resumed := range holds[1:] {
+		if resumed.From <= at {
+			h = resumed
+		}
+	}
+	return h
+}
+
+// mayOutlastDeadline reports whether the answer e, "valid", may be true although h has expired. A deadline is
+// cautious, so a library that asks its server may find the lease still there.
+func mayOutlastDeadline(p *timeline.Pass, h *index.Hold, e *history.Event) bool {
+	return h.EndOp == history.OpExpire && h.To < e.Earliest() && e.Confirmed && !p.Promises.EndIsFinal
+}
+
+// noStaleAnswer checks the answers that may outlast a deadline. Such an answer is wrong if another client had
+// the lock during the whole query. For example, the library checks that its key exists, but not who owns it.
+func noStaleAnswer(p *timeline.Pass) {
+	for i := range p.Index.Events {
+		e := &p.Index.Events[i]
+		if e.Op != history.OpAsk {
+			continue
+		}
+		h := holdAt(p.Index.ByGrant[e.Grant].Holds, e.Time())
+		if !mayOutlastDeadline(p, h, e) {
+			continue
+		}
+		rival := p.Takeover(h, h.From, e.Earliest())
+		if rival == nil || rival.To < e.Time() || mayHaveRegained(p, h, e.Time()) ||
+			p.Exempts(p.ServerFault(rival) <= e.Time(), index.ExemptTampered) {
+			continue
+		}
+		s := verdict.Symptom{Kind: verdict.WrongValidity, Note: "is told so wrongly", Lock: h.Lock, Client: h.Client, At: e.Time()}
+		p.Report(s, []int{h.Began, rival.Began, i}, "was told at %s that it holds %s (grant %d), while c%d held it (grant %d)",
+			index.Text(e.Time()), h.Lock, e.Grant, rival.Client, rival.Grant.ID)
 	}
 }
 

@@ -21,6 +21,7 @@ var notificationRules = []timeline.Rule{
 	{Property: verdict.LossNotification, Check: lossNoticed, Promise: verdict.LateNotice},
 	{Property: verdict.LossNotification, Check: validAnswers, Promise: verdict.WrongValidity},
 	{Property: verdict.LossNotification, Check: lossSignaled},
+	{Property: verdict.LossNotification, Check: noStaleAnswer},
 	{Property: verdict.LossNotification, Check: noStaleRenewal},
 	{Property: verdict.LossNotification, Check: noLossAfterRelease},
 	{Property: verdict.MutualExclusion, Check: workEndsWithLease},
