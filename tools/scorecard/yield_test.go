@@ -43,8 +43,7 @@ func TestYieldMatchesRecordedFindings(t *testing.T) {
 	r.addScorecard(t)
 	r.addCases(t)
 	r.addVerdicts(t)
-	r.addBlindReports(t)
-	r.addBlindApplications(t)
+	r.addBlind(t)
 	want := yieldHeader
 	for _, kind := range []history.Kind{history.KindLibrary, history.KindLeader, history.KindTasks} {
 		want += "\n"
@@ -178,29 +177,12 @@ func (r record) addVerdicts(t *testing.T) {
 	}
 }
 
-// addBlindReports adds the bugs of task queues that were chosen blind, and whose probes are known.
-func (r record) addBlindReports(t *testing.T) {
-	found := regexp.MustCompile("(?m)^- \\*\\*(.+)\\*\\* .*`([^`]+)` (?:now )?finds the bug")
-	_, section, _ := strings.Cut(readText(t, "results/blind.md"), "\n## Queues and file locks")
-	section, _, _ = strings.Cut(section, "\n## ")
-	reports := found.FindAllStringSubmatch(section, -1)
-	if len(reports) == 0 {
-		t.Error("no probe was found for the reports that were chosen blind")
-	}
-	for _, m := range reports {
-		r.add(m[1], "task/", m[2])
-	}
-}
-
-// addBlindApplications adds the bugs of applications that were chosen blind, and whose probes are known.
-func (r record) addBlindApplications(t *testing.T) {
-	found := regexp.MustCompile("(?m)^\\| ([^|]+) \\|.*`([^`]+)` in `([^`]+)`")
-	reports := found.FindAllStringSubmatch(readText(t, "results/blind.md"), -1)
-	if len(reports) == 0 {
-		t.Error("no probe was found for the applications that were chosen blind")
-	}
-	for _, m := range reports {
-		r.add(m[1], m[2], m[3])
+// addBlind adds the bugs of the blind tests of 2026-12-31 and 2027-01-02 whose probes are known. A line has the
+// program, the ID of the finding or its beginning, and the probe.
+func (r record) addBlind(t *testing.T) {
+	for line := range strings.Lines(readText(t, "tools/scorecard/testdata/blind.tsv")) {
+		columns := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		r.add(columns[0], columns[1], columns[2])
 	}
 }
 
