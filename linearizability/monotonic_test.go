@@ -88,6 +88,13 @@ func TestUnrelatedEventsKeepViolations(t *testing.T) {
 			later := slices.DeleteFunc(genNoise(t, client, "a", true), func(e history.Event) bool { return e.Op == history.OpTamper })
 			more = appendAt(more, later, more[len(more)-1].At+genTick)
 		}
+		// Nor is the first count of requests: once a history has one, a call without a count was slow.
+		if !slices.ContainsFunc(h, func(e history.Event) bool { return e.Requests > 0 }) {
+			more = slices.Clone(more)
+			for i := range more {
+				more[i].Requests = 0
+			}
+		}
 		before, after := Check(context.Background(), p, h), Check(context.Background(), p, more)
 		for i, was := range before.Properties {
 			if now := after.Properties[i]; was.Verdict == verdict.Violation && now.Verdict != verdict.Violation {
