@@ -237,7 +237,7 @@ func legend(sections []Section) table {
 	}
 	t.add("verdict", "one run with random faults of that group, checked with porcupine and against the lock's promises")
 	t.add("acquire", "the time to get a free lock; n is the number of samples")
-	t.add("reqs", "the requests for each of those grants, with its release")
+	t.add("reqs", "the requests for each of those grants, with its release; on Kubernetes or without a server, calls of lock.Store count as requests")
 	t.add("failover", "the time from a holder's failure, at a random moment of its lease, to a waiter's grant; "+
 		"n is the number of failures, each of which gives one sample")
 	for _, s := range sections {

@@ -172,7 +172,7 @@ func (l *Live) addProxies(s *slot) error {
 		config.Protocol = l.server.kind.Protocol
 	}
 	// Log the requests either at the proxies or as calls of the lock.Store, but not at both.
-	if External(l.Subject) || l.Log == LogTraffic && len(addresses) > 0 {
+	if External(l.Subject) || l.Log == LogTraffic && len(addresses) > 0 && l.server.kind.Protocol != backend.TLS {
 		config.Log = l.log
 	} else {
 		s.faults.LogTo(l.log, s.index)

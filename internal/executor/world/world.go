@@ -90,7 +90,7 @@ const (
 	// LogCalls logs each call of the Store, so that a fault can be aimed at a single call.
 	LogCalls Log = iota
 	// LogTraffic logs the requests that the Store sends over the network. If the backend has no
-	// network, LogTraffic is the same as LogCalls.
+	// network, or encrypts its traffic, LogTraffic is the same as LogCalls.
 	LogTraffic
 	// LogOutline is like LogCalls, but the simulator leaves out values and replies, which saves time.
 	LogOutline
