@@ -14,7 +14,7 @@ func TestEveryFieldSurvivesJSON(t *testing.T) {
 	want := Event{
 		At: 109, Delay: 6, Task: "t1", NotBefore: 7, NotAfter: 8, LeaseFrom: 9, Client: 12, Process: 13, Op: OpAcquire, Phase: OK, Lock: "a b", Mode: Shared,
 		Token: 14, Grant: 5, Holder: new(0), OldToken: 3, Fault: &fault.Fault{Effect: fault.Pause, Target: 12}, TTL: 4, Value: -123456789012345678, Requests: 2147483647, Detail: "\" \\\n\x1f\x7fé",
-		Options: Options{true, true, true, true, true, true, true, true, true, true}, Failure: Failure{true, true, true, true, true},
+		Options: Options{true, true, true, true, true, true, true, true, true, true, true}, Failure: Failure{true, true, true, true, true},
 	}
 	for field, value := range reflect.ValueOf(want).Fields() {
 		if value.IsZero() {
