@@ -42,10 +42,16 @@ type shape struct {
 
 type interval struct{ From, To time.Duration }
 
-// Ticks divides the interval into five equal parts, and returns their beginnings.
-func (i interval) Ticks() (ticks [5]time.Duration) {
+// Ticks divides the interval into five equal parts, and returns their beginnings. They have as many digits as
+// report.js gives them after a zoom.
+func (i interval) Ticks() (ticks [5]string) {
+	digits := 3
+	if i.To-i.From < 50*time.Millisecond {
+		digits = 6
+	}
 	for n := range ticks {
-		ticks[n] = i.From + (i.To-i.From)/time.Duration(len(ticks))*time.Duration(n)
+		at := i.From + (i.To-i.From)/time.Duration(len(ticks))*time.Duration(n)
+		ticks[n] = fmt.Sprintf("%.*fs", digits, at.Seconds())
 	}
 	return ticks
 }
