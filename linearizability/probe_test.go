@@ -591,6 +591,9 @@ var probeCases = []struct{ history, want string }{
 	{"fixed deadline; acquire c0 0-1; expire c0 990; ask c0 996 NotBefore=995 TTL=1 Confirmed; acquire c1 3-1000", ""},
 	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; ask c0 1002 NotBefore=995 TTL=1 Confirmed", ""},
 	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; ask c0 1002 NotBefore=1001 TTL=1 Confirmed", "wrong-validity"},
+	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; ask c0 1002 NotBefore=1001 Confirmed", ""},
+	{"fixed deadline; acquire c0 0-1; expire c0 990; acquire c1 3-1000; release c1 1001-1002; acquire c2 1003-1004; " +
+		"ask c0 1006 NotBefore=1005 TTL=1 Confirmed", "wrong-validity"},
 	{"fixed deadline; acquire c0 0-1; expire c0 990; ask c0 996 NotBefore=995 TTL=1", "wrong-validity"},
 	// The loss signal does not follow a successful release of a valid lease.
 	{"renewed signal; acquire c0 0-1; delay! c0 2-20; release c0 5-10; lost c0 21", "lost-after-release"},

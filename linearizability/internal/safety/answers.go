@@ -105,7 +105,7 @@ func mayOutlastDeadline(p *timeline.Pass, h *index.Hold, e *history.Event) bool 
 func noStaleAnswer(p *timeline.Pass) {
 	for i := range p.Index.Events {
 		e := &p.Index.Events[i]
-		if e.Op != history.OpAsk {
+		if e.Op != history.OpAsk || e.TTL <= 0 {
 			continue
 		}
 		h := holdAt(p.Index.ByGrant[e.Grant].Holds, e.Time())
@@ -113,8 +113,10 @@ func noStaleAnswer(p *timeline.Pass) {
 			continue
 		}
 		rival := p.Takeover(h, h.From, e.Earliest())
-		if rival == nil || rival.To < e.Time() || mayHaveRegained(p, h, e.Time()) ||
-			p.Exempts(p.ServerFault(rival) <= e.Time(), index.ExemptTampered) {
+		for rival != nil && rival.To < e.Time() {
+			rival = p.Takeover(h, rival.From+1, e.Earliest())
+		}
+		if rival == nil || mayHaveRegained(p, h, e.Time()) || p.Exempts(p.ServerFault(rival) <= e.Time(), index.ExemptTampered) {
 			continue
 		}
 		s := verdict.Symptom{Kind: verdict.WrongValidity, Note: "is told so wrongly", Lock: h.Lock, Client: h.Client, At: e.Time()}
