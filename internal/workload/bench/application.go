@@ -204,8 +204,10 @@ func (t *tally) addTakeover(r *executor.Result) {
 	failed := r.Firings[0].At
 	advances := worklog.Progress(r.Params.Profile.Work)
 	for _, e := range r.History {
-		if advances(e) && e.Client != script.Victim && e.Time() >= failed {
-			t.add(e.Time() - failed)
+		if advances(e) && e.Client != script.Victim {
+			if e.Time() >= failed { // or else the replica that failed was not the only one at work
+				t.add(e.Time() - failed)
+			}
 			return
 		}
 	}
