@@ -162,7 +162,7 @@ func (*card) Method() []string {
 			"Its violations are counted by finding, so several may have one cause, and no script confirms them with the library.",
 		"Acquire is the median time to acquire a free lock (`lockbench " + strings.Join(acquireArguments, " ") + "`). " +
 			"Failover is the median time from a holder's crash until a waiting client has the lock (`lockbench " +
-			strings.Join(failoverArguments, " ") + "`), with many locks in each client. " +
+			strings.Join(failoverArguments, " ") + "`). Before 2027-01-05, one crash of a client with many locks gave many samples. " +
 			"Both ask for a ttl of 2s. Clients and server share one machine with two cores, so compare acquire times only within a store and a language. " +
 			"Even then, a factor of two or three says little, because the rows were timed on different processors. " +
 			"Speed is no evidence of safety.",

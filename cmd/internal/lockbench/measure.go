@@ -115,7 +115,7 @@ and terminate, which sends SIGTERM.`,
 	fl.IntVar(&c.Samples, "samples", bench.DefaultFailures,
 		fmt.Sprintf("failures to time per row; %d for an application", bench.DefaultApplicationSamples))
 	fl.DurationVar(&c.Duration, "duration", 0,
-		fmt.Sprintf("time limit per row, even if samples are missing; the failure none lasts this long (default %d ttl)", bench.DefaultWatchTTLs))
+		fmt.Sprintf("time limit per row, even if samples are missing; the failure none lasts this long, or else %d ttl", bench.DefaultWatchTTLs))
 	fl.IntVar(&c.Parallel, "parallel", 0, fmt.Sprintf("number of holders that are measured side by side (default %d)", bench.DefaultParallel))
 	return cmd
 }

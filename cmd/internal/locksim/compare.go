@@ -287,7 +287,7 @@ func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group fa
 	})
 	if failover != nil && failover.Failed && !failover.Incomplete && group.failure == fault.Partition && overlapIsLimitation(run) {
 		// The run has shown that this lock cannot tell a holder that is cut off when to stop.
-		row.Notes = append(row.Notes, "a holder that was cut off overlapped its successor, as in the run")
+		row.Notes = append(row.Notes, "the failover benchmark under partitions had two holders, which the run showed to be a limitation")
 		failover.Failed = false
 	}
 	row.Failover = timesOf(row, "failover", failover, err)

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -125,13 +126,13 @@ func (f *probeFlags) register(fl *pflag.FlagSet) {
 	fl.Lookup("verbose").Usage = "print every step of each finding, and the probes that were not reached"
 }
 
-// probeNames returns the names in the values of --only. A value is a list of names with commas between
-// them, or the ID of a finding, which has the name of its probe after its first colon.
+// findingID matches the ID of a finding, with the name of its probe as the group. The requests at its end may have commas.
+var findingID = regexp.MustCompile(`^[^:,]+:([^:,]+)(?::[^:]*)?$`)
+
+// probeNames returns the names in the values of --only. A value is one ID, or a list of names with commas between them.
 func probeNames(values []string) (names []string) {
 	for _, value := range values {
-		if parts := strings.Split(value, ":"); len(parts) > 1 {
-			value = parts[1]
-		}
+		value = findingID.ReplaceAllString(value, "$1")
 		names = append(names, strings.Split(value, ",")...)
 	}
 	return names
