@@ -308,7 +308,17 @@ func (e *engine) summarize() *Summary {
 		s.OutOfBudget = e.describeUntried(unrun, s.Planned)
 	}
 
-	// Complete the facts, and copy them.
+	e.addFacts(s)
+	if e.Strict {
+		for _, r := range s.Probes {
+			makeStrict(r)
+		}
+	}
+	return s
+}
+
+// addFacts completes the facts of the run, and copies them to s.
+func (e *engine) addFacts(s *Summary) {
 	e.noteSeen()
 	if short := filter(e.selected(), func(x *entry) bool { return x.tries > 0 && len(x.early) > 0 && x.Result() == nil }); len(short) > 0 {
 		e.Note(humanize.Counted(len(short), "further probe") + " ran only with guessed waits, and showed nothing certain")
@@ -332,12 +342,6 @@ func (e *engine) summarize() *Summary {
 	s.Listed = e.listed
 	s.Incomplete = e.Incomplete
 	s.Wall = time.Since(e.began)
-	if e.Strict {
-		for _, r := range s.Probes {
-			makeStrict(r)
-		}
-	}
-	return s
 }
 
 // hiddenDoubt returns values for Summary.Doubt and Summary.Doubtful: the reason why x is in doubt,
