@@ -51,7 +51,7 @@ func FindKit(language string) (Kit, error) {
 const (
 	goDirectory = "github.com/lockproof/lockproof/adapters/go"
 	goModule    = "adapter"
-	goMod       = "module " + goModule + "\n\ngo 1.22\n"
+	goMod       = "module " + goModule + "\n\ngo 1.27\n"
 )
 
 // Write writes the kit and its adapter to dir, which it creates if needed. If one of the files exists,

@@ -69,7 +69,7 @@ END
 redisson() (
 	mkdir "$work/redisson" && cd "$work/redisson" &&
 		cp "$root"/adapters/libraries/redisson/* "$root/adapters/java/Lockproof.java" . &&
-		mvn --batch-mode --quiet --strict-checksums -DoutputDirectory=lib org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies &&
+		mvn --batch-mode --quiet --strict-checksums -DoutputDirectory=lib org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies &&
 		javac -proc:none -cp 'lib/*' Adapter.java Lockproof.java &&
 		measure tune --backend redis --subject 'exec:java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx64m -cp .:lib/* Adapter' $needs
 )
@@ -78,7 +78,7 @@ redisson() (
 client_go() (
 	cd "$work" && { [ -d client-go ] || ./locksim init go client-go; } &&
 		cp "$root/adapters/libraries/client-go/main.go" client-go &&
-		GOWORK=off go -C client-go get k8s.io/client-go@v0.37.4 &&
+		GOWORK=off go -C client-go get k8s.io/client-go@v0.38.0 &&
 		GOWORK=off go -C client-go build -mod=mod -o adapter main.go &&
 		measure "$@" --backend kubernetes
 )

@@ -64,7 +64,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache-dependency-path: tools/go.sum
       - run: make mutants
 
@@ -83,7 +83,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache-dependency-path: "**/go.sum"
       - run: go install ./cmd/locksim ./cmd/lockproof-full ./cmd/lockrun
       - run: go install sigs.k8s.io/kind@v0.30.0
@@ -114,7 +114,7 @@ jobs:
         run: |
           locksim init go client-go
           cp adapters/libraries/client-go/main.go client-go
-          GOWORK=off go -C client-go get k8s.io/client-go@v0.37.4
+          GOWORK=off go -C client-go get k8s.io/client-go@v0.38.0
           GOWORK=off go -C client-go build -mod=mod -o adapter main.go
           locksim probe --backend kind --subject exec:client-go/adapter --ttl 3s --only A.acquire --out runs/adapter
           # shellcheck disable=SC2016

@@ -19,11 +19,11 @@ jobs:
       # No caches, so that a release is built from its source alone.
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - uses: goreleaser/goreleaser-action@v6
         with:
           version: v2.11.2

@@ -61,7 +61,7 @@ import java.util.concurrent.TimeUnit;
  * so an adapter with any but constants and loggers gets a process for each client, which is much slower.
  *
  * <p>The kit speaks the subject protocol (docs/reference/subject-protocol.md) on standard input and output, and sends
- * {@code System.out} to standard error. It needs Java 11 and nothing else.
+ * {@code System.out} to standard error. It needs Java 25 and nothing else.
  *
  * @param <L> a lock that is held: whatever {@link #release} needs
  */

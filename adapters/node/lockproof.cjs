@@ -19,7 +19,7 @@
 //
 // The kit speaks the subject protocol (docs/reference/subject-protocol.md) on standard input and output. From its
 // import on, whatever else is written to process.stdout goes to standard error. An unhandled rejection is
-// logged and does not end the process. Durations are in milliseconds. It needs Node 18 and nothing else.
+// logged and does not end the process. Durations are in milliseconds. It needs Node 26 and nothing else.
 'use strict'
 
 const { AsyncLocalStorage } = require('node:async_hooks')

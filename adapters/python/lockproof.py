@@ -20,7 +20,7 @@
 
 The kit speaks the subject protocol (docs/reference/subject-protocol.md) on standard input and output. From its
 import on, whatever else is written to standard output goes to standard error. Durations are in seconds.
-It needs Python 3.8 and nothing else.
+It needs Python 3.15 and nothing else.
 """
 
 import json

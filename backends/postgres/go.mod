@@ -1,15 +1,16 @@
 module github.com/lockproof/lockproof/backends/postgres
 
-go 1.26.0
+go 1.27.0
 
-require github.com/lockproof/lockproof v0.0.0
-
-require github.com/jackc/pgx/v5 v5.13.0
+require (
+	github.com/jackc/pgx/v5 v5.14.1
+	github.com/lockproof/lockproof v0.0.0
+)
 
 require (
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
-	github.com/jackc/puddle/v2 v2.2.3 // indirect
+	github.com/jackc/puddle/v2 v2.2.4 // indirect
 	golang.org/x/sync v0.24.0 // indirect
 	golang.org/x/text v0.43.0 // indirect
 )

@@ -4,7 +4,7 @@
 #
 # The folder .git must be in the build context: workers refuse to join a sweep that was begun by
 # another commit, and the commit is read from there.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 go build -buildvcs=true -o /locksim ./cmd/locksim

@@ -18,7 +18,7 @@ jobs:
           submodules: true
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       # After the probes, seven subtests take forty seconds each. The package must come
       # before any -locktest flag, or go test tests the current directory instead.
       - run: go test ./mylock -timeout 20m -artifacts -outputdir "$PWD" -locktest.budget=40s

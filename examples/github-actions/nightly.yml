@@ -19,7 +19,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.12"
+          python-version: "3.15"
       - run: pip install redis
       # The action runs the probes, and leaves locksim and the server installed.
       - uses: lockproof/lockproof@main

@@ -12,7 +12,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.12"
+          python-version: "3.15"
       - run: pip install redis
       # Pin a commit in place of main: a later version may have new probes.
       - uses: lockproof/lockproof@main

@@ -1,6 +1,6 @@
 module example.com/singleton
 
-go 1.26.0
+go 1.27.0
 
 replace (
 	github.com/lockproof/lockproof v0.0.0 => ../..
@@ -10,11 +10,11 @@ replace (
 require (
 	github.com/lockproof/lockproof v0.0.0
 	github.com/lockproof/lockproof/backends/redis v0.0.0
-	github.com/redis/go-redis/v9 v9.23.0
+	github.com/redis/go-redis/v9 v9.24.1
 )
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
-	golang.org/x/sys v0.49.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )

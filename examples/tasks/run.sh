@@ -28,13 +28,6 @@ from_pypi() {
 	unset PYTHONUNBUFFERED # with it, print writes a line in two parts
 }
 
-# recent_node: takes Node.js from conda-forge if that in PATH is older than 22.18.
-recent_node() {
-	node -e 'const [a, b] = process.versions.node.split("."); process.exit(a > 22 || a == 22 && b >= 18 ? 0 : 1)' && return
-	[ -x "$cache/node/bin/node" ] || micromamba create --quiet --yes --prefix "$cache/node" --channel conda-forge nodejs=24.16.0 >&2
-	PATH=$cache/node/bin:$PATH
-}
-
 from_npm() {
 	mkdir -p "$dir"
 	if_changed tasks.mjs cp "$src/tasks.mjs" "$dir"
@@ -106,12 +99,10 @@ procrastinate)
 		--load 'python3 -c "import tasks; tasks.load()"' "$@" -- procrastinate --app tasks.app worker
 	;;
 pg-boss)
-	recent_node
 	from_npm
 	probe postgres at-least-once --ttl 5s --setup "$script setup" --load "$script load" "$@" -- node "$dir/tasks.mjs" work
 	;;
 graphile-worker)
-	recent_node
 	from_npm
 	probe postgres at-most-once --setup "$script setup" --load "$script load" "$@" -- node "$dir/tasks.mjs" work
 	;;

@@ -1,6 +1,6 @@
 module example.com/vaultlock
 
-go 1.26.0
+go 1.27.0
 
 replace github.com/lockproof/lockproof v0.0.0 => ../..
 
@@ -43,6 +43,6 @@ require (
 	github.com/stretchr/testify v1.11.1 // indirect
 	go.uber.org/atomic v1.11.0 // indirect
 	golang.org/x/crypto v0.47.0 // indirect
-	golang.org/x/sys v0.49.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 	gopkg.in/yaml.v3 v3.0.1 // indirect
 )

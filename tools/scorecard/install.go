@@ -117,7 +117,7 @@ func fetchJars(ctx context.Context, dir string, artifacts []string) error {
 		return err
 	}
 	_, err := output(ctx, dir, "mvn", "--batch-mode", "--quiet", "--strict-checksums", "-DoutputDirectory=lib", "-DincludeScope=runtime",
-		"org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies")
+		"org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies")
 	return err
 }
 

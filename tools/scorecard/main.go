@@ -20,7 +20,7 @@
 // next run drops them.
 //
 // The libraries are installed from their registries into the user's cache directory, where the run
-// folders are too. That needs pip, npm, a JDK 17 and Maven. The servers are those of locksim doctor.
+// folders are too. That needs pip, npm, a JDK 25 and Maven. The servers are those of locksim doctor.
 //
 // A script gets a new server in the environment: SERVER is its host:port, and SERVER_USER,
 // SERVER_PASSWORD and SERVER_TOKEN are set if it needs them. It makes its calls twice: as a control,

@@ -11,19 +11,19 @@ runs:
   steps:
     - uses: actions/setup-go@v6
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         cache: false
     - uses: actions/setup-java@v5
       with:
         distribution: temurin
-        java-version: "17"
+        java-version: "25"
     # The system's Python does not let pip install packages.
     - uses: actions/setup-python@v6
       with:
-        python-version: "3.11"
+        python-version: "3.15"
     - uses: actions/setup-node@v6
       with:
-        node-version: "22"
+        node-version: "26"
     # .ci/run installs packages only as root. Kubernetes, etcd and MongoDB come from
     # conda-forge, through the runner's conda.
     - shell: bash

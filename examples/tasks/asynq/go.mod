@@ -1,6 +1,6 @@
 module example.com/tasks/asynq
 
-go 1.26.0
+go 1.27.0
 
 require github.com/hibiken/asynq v0.26.0
 

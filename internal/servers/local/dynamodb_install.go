@@ -23,7 +23,7 @@ const (
 	// dynamoDBJava is the minimum Java version of the release.
 	dynamoDBJava = 17
 	// copyGoal is pinned, like the release.
-	copyGoal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+	copyGoal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
 )
 
 // dynamoDBProject is a Maven project that depends on the release.

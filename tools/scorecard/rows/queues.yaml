@@ -45,7 +45,7 @@
 - id: bullmq
   title: BullMQ
   library: {registry: program, backend: redis}
-  version: {number: 6.9.0}
+  version: {number: 6.9.14}
   application: bullmq
   queue: true
   usage: A task queue for Node.js, tested for delivery at least once.
@@ -155,7 +155,7 @@
 - id: graphile-worker
   title: Graphile Worker
   library: {registry: program, backend: postgres}
-  version: {number: 0.18.0}
+  version: {number: 0.18.1}
   application: graphile-worker
   queue: true
   usage: >-
@@ -165,7 +165,7 @@
 - id: huey
   title: Huey
   library: {registry: program, backend: redis}
-  version: {number: 3.6.0}
+  version: {number: 3.6.3}
   application: huey
   queue: true
   usage: A task queue for Python, tested for delivery at most once.
@@ -173,7 +173,7 @@
 - id: pg-boss
   title: pg-boss
   library: {registry: program, backend: postgres}
-  version: {number: 12.40.0}
+  version: {number: 12.45.0}
   application: pg-boss
   queue: true
   usage: A task queue for Node.js, tested for delivery at least once.
@@ -181,7 +181,7 @@
 - id: procrastinate
   title: Procrastinate
   library: {registry: program, backend: postgres}
-  version: {number: 3.10.0}
+  version: {number: 3.12.0}
   application: procrastinate
   queue: true
   usage: A task queue for Python, tested for delivery at least once. A periodic task retries the jobs of dead workers.
@@ -189,7 +189,7 @@
 - id: river
   title: River
   library: {registry: program, backend: postgres}
-  version: {number: v0.51.3}
+  version: {number: v0.52.0}
   application: river
   queue: true
   usage: A task queue for Go, tested for delivery at least once.

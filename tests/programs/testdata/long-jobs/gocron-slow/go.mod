@@ -1,6 +1,6 @@
 module example.com/scheduler
 
-go 1.26.8
+go 1.27.0
 
 require (
 	github.com/go-co-op/gocron-redis-lock/v2 v2.0.1

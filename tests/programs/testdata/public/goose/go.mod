@@ -1,6 +1,6 @@
 module example.com/migrate
 
-go 1.26.8
+go 1.27.0
 
 require (
 	github.com/jackc/pgx/v5 v5.14.1
