@@ -33,9 +33,9 @@ func ExampleParse() {
 // after five seconds, so the client cannot know whether that write was applied.
 func ExampleFault() {
 	f := fault.Fault{
-		Effect:  fault.LoseReply,
-		Target:  0,
-		Trigger: fault.Trigger{Start: 5 * time.Second, Class: fault.Writes, Nth: 2},
+		Effect: fault.LoseReply,
+		Target: 0,
+		Start:  5 * time.Second, Class: fault.Writes, Nth: 2,
 	}
 	fmt.Println(f)
 	fmt.Println(f.Validate(), f.FiresAt())

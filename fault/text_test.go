@@ -155,7 +155,7 @@ func TestStringOfInvalidFault(t *testing.T) {
 		want  string
 	}{
 		{Fault{}, " c0"},
-		{Fault{Effect: "weather", Target: -7, Trigger: Trigger{Start: -1}, Amount: 3}, "-1ns weather c-7 3"},
+		{Fault{Effect: "weather", Target: -7, Start: -1, Amount: 3}, "-1ns weather c-7 3"},
 		{Fault{Effect: Pause, Duration: 1, Amount: -3}, "0s +1ns pause c0 -3"},
 		{Fault{ClockJump, math.MinInt, Trigger{Start: math.MinInt64}, math.MinInt64, math.MinInt64}, ""},
 	} {

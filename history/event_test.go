@@ -22,7 +22,7 @@ func validEvents() map[string]history.Event {
 		"start request cancel work output submit skip": {history.Info},
 		"ask load": {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
 	} {
-		for _, name := range strings.Fields(ops) {
+		for name := range strings.FieldsSeq(ops) {
 			for _, phase := range phases {
 				e := history.Event{At: 5, Lock: "a", Phase: phase}
 				e.Op, _ = historytest.Named(name, history.OpSkip)
@@ -95,7 +95,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		"AutoRenew":                   "acquire ok",
 	} {
 		for name, e := range validEvents() {
-			for _, field := range strings.Fields(fields) {
+			for field := range strings.FieldsSeq(fields) {
 				historytest.SetField(field, &e)
 			}
 			list := strings.Split(allowed, ",")

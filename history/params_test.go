@@ -134,7 +134,7 @@ func TestValidateParams(t *testing.T) {
 		"Withdraws DeadWaiters": 1 << 60,
 		"MaxClockDriftPPM":      999_999, "LivenessTTLs": 1_000_000, "Release": 2,
 	} {
-		for _, field := range strings.Fields(fields) {
+		for field := range strings.FieldsSeq(fields) {
 			checkRange(t, field+"=#", 0, hi, check)
 		}
 	}
@@ -153,7 +153,7 @@ func TestValidateParams(t *testing.T) {
 		checkRange(t, kind+" c0 0-0;"+kind+" c0 5-#", 5, 1<<60, check)
 	}
 	for _, p := range []history.Params{{Paused: []history.Interval{{From: -1}}}, {Disturbed: []history.Interval{{From: -1}}}, {Stalls: []history.Stall{{From: -1}}},
-		{LostWrites: []time.Duration{-1}}, {Network: history.Network{RoundTrips: []time.Duration{-1}}}} {
+		{LostWrites: []time.Duration{-1}}, {RoundTrips: []time.Duration{-1}}} {
 		if p.Validate() == nil {
 			t.Errorf("accepted %+v", p)
 		}

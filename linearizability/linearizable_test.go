@@ -227,7 +227,7 @@ func TestLinearizabilityDecidesManyIndeterminateReaders(t *testing.T) {
 	const clients, observer, second = 16, 16, int64(1e9)
 	var h history.Events
 	add := func(at int64, client, process int, phase history.Phase, holder int) {
-		h = append(h, history.Event{At: at, Client: client, Process: process, Lock: "a", Op: history.OpAcquire, Phase: phase, Mode: history.Shared, Holder: reported(holder - 1), Failure: history.Failure{Held: holder > 0}})
+		h = append(h, history.Event{At: at, Client: client, Process: process, Lock: "a", Op: history.OpAcquire, Phase: phase, Mode: history.Shared, Holder: reported(holder - 1), Held: holder > 0})
 	}
 	for c := range clients {
 		from := int64(c) * second

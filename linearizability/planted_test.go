@@ -61,7 +61,7 @@ func safetyPromises() []history.Promises {
 func genPlanting(t *rapid.T, promises history.Promises) planting {
 	g := planting{params: history.Params{TTL: 100, LivenessTTLs: 3, NoticeSlack: 5, Promises: promises}}
 	var guarantees oracle.Guarantees
-	for _, promise := range strings.Fields(`EndIsFinal LossNotice KeepsTrying GrantsFree RenewalOff Exact CallLimit=50
+	for promise := range strings.FieldsSeq(`EndIsFinal LossNotice KeepsTrying GrantsFree RenewalOff Exact CallLimit=50
 		RenewEvery=50 WaitGrants=2 FairAfter=20 HandOff=50`) {
 		if rapid.Bool().Draw(t, promise) {
 			historytest.SetField(promise, &g.params.Promises, &guarantees)

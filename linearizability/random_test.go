@@ -302,7 +302,7 @@ func TestLatencyExcusesByItsAmount(t *testing.T) {
 
 func TestFaultExcusesByWhatItDid(t *testing.T) {
 	const ms = time.Millisecond
-	rare := fault.Fault{Effect: fault.LoseRequest, Trigger: fault.Trigger{Chance: 1}}
+	rare := fault.Fault{Effect: fault.LoseRequest, Chance: 1}
 	clock := func(off time.Duration) fault.Fault {
 		return fault.Fault{Effect: fault.StoreClock, Target: fault.Store, Amount: int64(off)}
 	}

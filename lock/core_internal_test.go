@@ -66,7 +66,7 @@ func TestLeaseEndPrecedesTakeoverOnAnyClocks(t *testing.T) {
 		cfg := Config{MaxClockDriftPPM: ppm}
 		h := tableAt(sentAt, cfg).newHold(context.Background(), "k", "a", ttl)
 		h.confirm(&view{sentAt: sentAt})
-		v := tableAt(seenAt, cfg).observe("k", &view{record: record{Holder: &h.holder}, revision: "1"})
+		v := tableAt(seenAt, cfg).observe("k", &view{Holder: &h.holder, revision: "1"})
 		stops := holder.first(h.expires)
 		starts := contender.first(v.openAt + 1)
 		if stops.Cmp(starts) > 0 {
@@ -87,7 +87,7 @@ func TestWallClockExpiryIsNeverEarly(t *testing.T) {
 		h := holder{TTLMillis: ttl.Milliseconds()}.stamped(written.Add(draw("writer's error", -writer, writer)), writer)
 		wall := written.Add(seenAfter + draw("reader's error", -reader, reader))
 		cfg := Config{MaxClockSkew: reader, WallClock: func() time.Time { return wall }}
-		if left := tableAt(0, cfg).observe("k", &view{record: record{Holder: h}, revision: "1"}).openAt; seenAfter+left < ttl {
+		if left := tableAt(0, cfg).observe("k", &view{Holder: h, revision: "1"}).openAt; seenAfter+left < ttl {
 			t.Fatalf("it expires after %s", seenAfter+left)
 		}
 	})

@@ -436,7 +436,7 @@ func shared() lock.Option { return lock.WithMode(lock.Shared) }
 
 func newTestClients(t *testing.T, names string) (all []testClient, mem *memory.Store) {
 	mem = memory.New()
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		all = append(all, newTestClient(t, mem, name))
 	}
 	return all, mem

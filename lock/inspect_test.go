@@ -144,8 +144,8 @@ func TestInspectReturnsAllFields(t *testing.T) {
 			Name: "k", Token: 5, Mode: lock.Shared, Revision: rec.Revision, Data: []byte{1, 2},
 			Attributes: map[string]string{"one": "1", "two": "2"},
 			Queue: []lock.WaiterInfo{
-				{HolderInfo: lock.HolderInfo{ID: "w-1", Owner: "w", TTL: 7 * time.Second, Seq: 8}, Mode: lock.Exclusive},
-				{HolderInfo: lock.HolderInfo{ID: "r", Owner: "r", TTL: ttl}, Mode: lock.Shared},
+				{ID: "w-1", Owner: "w", TTL: 7 * time.Second, Seq: 8, Mode: lock.Exclusive},
+				{ID: "r", Owner: "r", TTL: ttl, Mode: lock.Shared},
 			},
 			Holders: []lock.HolderInfo{
 				{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3},

@@ -105,7 +105,7 @@ func TestInjectAtStoreCall(t *testing.T) {
 					ended = outcome(err) + " " + when(w.Now())
 				})
 			})
-			fired := injectFromTask(t, w, fault.Fault{Effect: c.kind, Trigger: fault.Trigger{Op: "Put", Moment: c.moment, Nth: 2}})
+			fired := injectFromTask(t, w, fault.Fault{Effect: c.kind, Op: "Put", Moment: c.moment, Nth: 2})
 			run(t, w, time.Hour)
 
 			r := log.Get(4)
@@ -132,7 +132,7 @@ func TestInjectCountsOnlyWhileArmed(t *testing.T) {
 		_, _ = n.Store().CompareAndSwap(ctx, "k", "7", []byte("a\nb"))
 	})
 	w.At(2*injectAt, func() { w.Node(1).Go(func() { _, _ = w.Node(1).Store().CompareAndSwap(ctx, "k", "", []byte("v")) }) })
-	fired := injectFromTask(t, w, fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Moment: fault.Applied, Nth: 1}})
+	fired := injectFromTask(t, w, fault.Fault{Effect: fault.Crash, Moment: fault.Applied, Nth: 1})
 	run(t, w, time.Hour)
 	var got []string
 	for _, r := range log.Since(0) {
@@ -165,8 +165,8 @@ func TestInjectUnsupported(t *testing.T) {
 		{Effect: fault.StaleRead, Target: fault.Store, Amount: 1},
 		{Effect: fault.LostWrite, Target: fault.Store, Amount: 1},
 		{Effect: fault.Terminate},
-		{Effect: fault.LoseReply, Trigger: fault.Trigger{Class: fault.LockRequests, Every: true}},
-		{Effect: fault.ConflictReply, Trigger: fault.Trigger{Nth: 1}},
+		{Effect: fault.LoseReply, Class: fault.LockRequests, Every: true},
+		{Effect: fault.ConflictReply, Nth: 1},
 	} {
 		if _, err := w.Inject(f, nil); !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("%s: %v", f, err)
@@ -198,7 +198,7 @@ func TestCancelAcrossNodes(t *testing.T) {
 		cancel[0]()
 		_, _ = w.Node(0).Store().Get(context.Background(), "k")
 	})
-	if _, err := w.Inject(fault.Fault{Effect: fault.DelayReply, Trigger: fault.Trigger{Nth: 1}}, cancel[2]); err != nil {
+	if _, err := w.Inject(fault.Fault{Effect: fault.DelayReply, Nth: 1}, cancel[2]); err != nil {
 		t.Fatal(err)
 	}
 	run(t, w, time.Hour)

@@ -17,7 +17,7 @@ func TestHandshakeStartsOverWhenCanceled(t *testing.T) {
 	const trip = time.Second
 	w := newWorld(t, sim.Config{
 		Chooser: sim.NewRandom(1), Clients: 1,
-		Plan:    fault.Plan{{Effect: fault.Partition, Trigger: fault.Trigger{Start: 10 * trip}, Duration: trip}},
+		Plan:    fault.Plan{{Effect: fault.Partition, Start: 10 * trip, Duration: trip}},
 		Latency: sim.LatencyConfig{Distances: []time.Duration{trip}, Handshake: 3},
 	})
 	node := w.Node(0)

@@ -21,7 +21,7 @@ func one(tb testing.TB, plan ...fault.Fault) (*sim.World, *sim.Node) {
 }
 
 func TestCrashRunsDeferredFunctions(t *testing.T) {
-	w, n := one(t, fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Start: time.Second}, Duration: time.Second})
+	w, n := one(t, fault.Fault{Effect: fault.Crash, Start: time.Second, Duration: time.Second})
 	var log []string
 	note := func(format string, args ...any) { log = append(log, fmt.Sprintf(format, args...)) }
 	ctx := context.Background()
@@ -59,8 +59,8 @@ trip: last`
 }
 
 func TestRestartKeepsClocks(t *testing.T) {
-	w, n := one(t, fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Start: 10 * time.Second}, Duration: 5 * time.Second},
-		fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Start: 20 * time.Second}})
+	w, n := one(t, fault.Fault{Effect: fault.Crash, Start: 10 * time.Second, Duration: 5 * time.Second},
+		fault.Fault{Effect: fault.Crash, Start: 20 * time.Second})
 	boot := n.Runtime().Now()
 	var log []string
 	old := n.Runtime()
@@ -82,7 +82,7 @@ a task of the first runtime
 }
 
 func TestCoroutinesAreReused(t *testing.T) {
-	w, n := one(t, fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Start: time.Second}})
+	w, n := one(t, fault.Fault{Effect: fault.Crash, Start: time.Second})
 	for range 3 {
 		n.OnStart(func() {
 			for range 1000 {
@@ -172,8 +172,8 @@ func TestCancelCauseIsNotDefinite(t *testing.T) {
 func TestAlarmFollowsLocalClock(t *testing.T) {
 	w, n := one(t,
 		fault.Fault{Effect: fault.Pause, Duration: time.Hour},
-		fault.Fault{Effect: fault.ClockRate, Trigger: fault.Trigger{Start: time.Second}, Duration: 10 * time.Second, Amount: 1_000_000},
-		fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Start: 5 * time.Second}, Duration: time.Second})
+		fault.Fault{Effect: fault.ClockRate, Start: time.Second, Duration: 10 * time.Second, Amount: 1_000_000},
+		fault.Fault{Effect: fault.Crash, Start: 5 * time.Second, Duration: time.Second})
 	zero := n.Runtime().Now()
 	var fired []time.Duration
 	for _, s := range []time.Duration{4, 3, 1000} { // the crash cancels the last
@@ -231,7 +231,7 @@ func TestHeal(t *testing.T) {
 
 func TestOnWrite(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Latency: sim.LatencyConfig{Departure: 1}, Plan: fault.Plan{
-		{Effect: fault.Hold, Duration: time.Second}, {Effect: fault.Crash, Trigger: fault.Trigger{Start: time.Millisecond}}}})
+		{Effect: fault.Hold, Duration: time.Second}, {Effect: fault.Crash, Start: time.Millisecond}}})
 	var writes []sim.Write
 	w.OnWrite(func(x sim.Write) { writes = append(writes, x) })
 	n := w.Node(0)

@@ -49,7 +49,7 @@ func TestPreemptAtClockRead(t *testing.T) {
 // The deferred functions of a crashed task run, and are not preempted when they read the clock.
 func TestPreemptedTaskUnwindsOnCrash(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, PreemptEvery: 1,
-		Plan: fault.Plan{{Effect: fault.Crash, Trigger: fault.Trigger{Start: 10 * time.Millisecond}}}})
+		Plan: fault.Plan{{Effect: fault.Crash, Start: 10 * time.Millisecond}}})
 	n := w.Node(0)
 	unwound := 0
 	for range 20 {
@@ -77,7 +77,7 @@ func TestTimeoutRacesReplyAfterPause(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range uint64(100) {
 		w := newWorld(t, sim.Config{Chooser: sim.NewRandom(seed), Clients: 1,
-			Plan: fault.Plan{{Effect: fault.Pause, Trigger: fault.Trigger{Start: 100 * time.Microsecond}, Duration: 50 * time.Millisecond}}})
+			Plan: fault.Plan{{Effect: fault.Pause, Start: 100 * time.Microsecond, Duration: 50 * time.Millisecond}}})
 		n := w.Node(0)
 		n.Go(func() {
 			timeout := errors.New("timeout")

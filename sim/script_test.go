@@ -208,7 +208,7 @@ func describe(r lock.Record, err error) string {
 
 func nonZero(c sim.Counters) string {
 	var out []string
-	for _, field := range strings.Fields(strings.Trim(fmt.Sprintf("%+v", c), "{}")) {
+	for field := range strings.FieldsSeq(strings.Trim(fmt.Sprintf("%+v", c), "{}")) {
 		name, value, _ := strings.Cut(field, ":")
 		switch name {
 		case "Events", "Switches", "Tasks", "Choices":

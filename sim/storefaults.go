@@ -106,9 +106,9 @@ func (s *server) saveVersion(e *entry) {
 
 // versionAt returns the version of e at true time at.
 func (e *entry) versionAt(at time.Duration) version {
-	for i := len(e.versions) - 1; i >= 0; i-- {
-		if e.versions[i].at <= at {
-			return e.versions[i]
+	for _, v := range slices.Backward(e.versions) {
+		if v.at <= at {
+			return v
 		}
 	}
 	return version{}

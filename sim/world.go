@@ -199,7 +199,7 @@ func New(c Config) (*World, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	w := &World{config: c, observations: observations{hash: hashName("lockproof.sim/v1")}}
+	w := &World{config: c, hash: hashName("lockproof.sim/v1")}
 	named := c.Chooser.stream // a name seeds its generator, and must not change
 	w.streams = streams{
 		schedule:   named("schedule"),  // which of several ready tasks runs

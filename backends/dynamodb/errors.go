@@ -72,8 +72,7 @@ func call[In, Out any](ctx context.Context, method func(context.Context, *In, ..
 
 // classify wraps err in its class if it is definite.
 func classify(ctx context.Context, err error, sent bool) error {
-	var failed *types.ConditionalCheckFailedException
-	if errors.As(err, &failed) {
+	if _, ok := errors.AsType[*types.ConditionalCheckFailedException](err); ok {
 		return err
 	}
 	return outcome.Classify(ctx, err, sent && !outcome.IsDialError(err), errorClass(err))

@@ -36,8 +36,7 @@ func (a *api) classify(ctx context.Context, err error, sent bool) error {
 		}
 		return err
 	}
-	var certificate *tls.CertificateVerificationError
-	if errors.As(err, &certificate) {
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return fmt.Errorf("%w: the server's certificate does not match the configuration: %w", lock.ErrRefused, err)
 	}
 	sent = sent && !outcome.IsDialError(err)

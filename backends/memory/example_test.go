@@ -18,8 +18,7 @@ func ExampleStore() {
 
 	// A late write with the first revision is rejected.
 	_, err := store.CompareAndSwap(ctx, "locks/report", first, []byte("alice"))
-	var conflict *lock.ConflictError
-	if errors.As(err, &conflict) {
+	if conflict, ok := errors.AsType[*lock.ConflictError](err); ok {
 		fmt.Printf("conflict: %s holds it\n", conflict.Current.Value)
 	}
 	fmt.Println(store.Delete(ctx, "locks/report", second))

@@ -114,8 +114,7 @@ func unsent(err error) bool {
 // while waiting after the write; interruptions and timeouts; shard errors relayed
 // by a router; and all write concern errors.
 func errorClass(err error) error {
-	var failed mongo.WriteException
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[mongo.WriteException](err); ok {
 		if len(failed.WriteErrors) != 1 {
 			return nil
 		}

@@ -40,8 +40,7 @@ const (
 //
 // "No responders" is definite, because the message was delivered to no one.
 func writeError(ctx context.Context, err error) error {
-	var resp *jetstream.APIError
-	if errors.As(err, &resp) {
+	if resp, ok := errors.AsType[*jetstream.APIError](err); ok {
 		switch resp.ErrorCode {
 		case jetstream.JSErrCodeStreamWrongLastSequence:
 			return fmt.Errorf("%w (%s)", &lock.ConflictError{}, resp.Description)
@@ -60,8 +59,7 @@ func writeError(ctx context.Context, err error) error {
 // readError classifies the error of a read. For a read, the class only says whether
 // a retry may help.
 func readError(ctx context.Context, err error) error {
-	var resp *jetstream.APIError
-	if errors.As(err, &resp) {
+	if resp, ok := errors.AsType[*jetstream.APIError](err); ok {
 		if resp.Code == 404 || resp.Code == 400 {
 			return fmt.Errorf("%w: %w", lock.ErrRefused, err)
 		}

@@ -106,7 +106,7 @@ func TestHungServerEndsWait(t *testing.T) {
 
 func TestDefaultSchedule(t *testing.T) {
 	for _, ttl := range []time.Duration{minTTL, 14 * time.Second, defaultTTL, time.Hour} {
-		o := options{address: address{backend: "file", lock: "a"}, semaphore: 1, ttl: ttl}
+		o := options{backend: "file", lock: "a", semaphore: 1, ttl: ttl}
 		if err := o.validate(func(string) bool { return false }); err != nil {
 			t.Fatal(err)
 		}

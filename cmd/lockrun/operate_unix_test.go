@@ -175,7 +175,7 @@ func TestOperateInspectSemaphore(t *testing.T) {
 		holders := []*contender{f.hold("--semaphore=2 --owner=p"), f.hold("--semaphore=2 --owner=q")}
 		f.start("--semaphore=2 --owner=first")
 		f.start("--semaphore=2 --owner=second")
-		f.wantOutput((&operator{address: address{lock: "a"}}).inspect, `Lock "a" is held by "p". Its last token is 1.
+		f.wantOutput((&operator{lock: "a"}).inspect, `Lock "a" is held by "p". Its last token is 1.
 holder `+f.holderID("a")+`: "p", ttl 30s, renewed 0s ago
 waiter 1: "first", exclusive
 waiter 2: "second", exclusive
@@ -208,7 +208,7 @@ func (f *fleet) holderID(name string) string {
 func TestOperateInspectSemaphoreWithoutFirstPermit(t *testing.T) {
 	inFleet(t, func(f *fleet) {
 		f.hold("--lock=a.2 --owner=p")
-		f.wantOutput((&operator{address: address{lock: "a"}}).inspect, `Lock "a" is free. Its last token is 0.
+		f.wantOutput((&operator{lock: "a"}).inspect, `Lock "a" is free. Its last token is 0.
 As a semaphore it has used 2 permits:
 LOCK  TOKEN  WAITERS  RENEWED  STATE
 a         0        0        -  free
@@ -356,7 +356,7 @@ func TestOperateOutputIsSafe(t *testing.T) {
 	evil := "\x1b[2J\n\u009b\u202e" + strings.Repeat("錠", 60)
 	v := viewOf(lock.Info{
 		Name: evil, Token: 1 << 63, Data: []byte(evil + "\xff"), Attributes: map[string]string{evil: evil},
-		Holders: []lock.HolderInfo{{ID: evil, Owner: evil}}, Queue: []lock.WaiterInfo{{HolderInfo: lock.HolderInfo{Owner: evil}}},
+		Holders: []lock.HolderInfo{{ID: evil, Owner: evil}}, Queue: []lock.WaiterInfo{{Owner: evil}},
 	})
 	var out strings.Builder
 	if err := new(operator).print(&out, nil, v.details()); err != nil {
@@ -442,7 +442,7 @@ func TestOperateForceReleaseRemovesWaitingWriter(t *testing.T) {
 				if c.readerIsRemoved {
 					ids = append(ids, view.Holders[0].ID)
 				}
-				out, err := f.operate((&operator{address: address{lock: "a"}, holders: ids}).forceRelease)
+				out, err := f.operate((&operator{lock: "a", holders: ids}).forceRelease)
 				if err != nil || strings.Count(out, ", renewed ") != len(ids) {
 					f.Fatalf("%v, with this output:\n%s", err, out)
 				}
@@ -458,7 +458,7 @@ func TestOperateForceReleaseRemovesWaitingWriter(t *testing.T) {
 // inspect returns what the command inspect says about the lock "a".
 func (f *fleet) inspect() (v lockView) {
 	f.Helper()
-	out, err := f.operate((&operator{address: address{lock: "a"}, json: true}).inspect)
+	out, err := f.operate((&operator{lock: "a", json: true}).inspect)
 	if err := errors.Join(err, json.Unmarshal([]byte(out), &v)); err != nil {
 		f.Fatal(err)
 	}

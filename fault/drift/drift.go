@@ -55,7 +55,7 @@ type Clock struct {
 }
 
 // New returns a clock that shows the true time.
-func New() Clock { return Clock{Line: Line{Rate: Million}} }
+func New() Clock { return Clock{Rate: Million} }
 
 // SetRate begins a new line at true time t, where the old one ends, so the reading does not jump. The
 // remainder of the old line, less than a nanosecond, is dropped.

@@ -398,7 +398,7 @@ func (a *Acquisition) Call(op history.Op) { a.enqueue(call.Invocation{Op: op}) }
 // ReenterShared is like Call(history.OpReenter), but the holder acquires the lock the second time
 // in shared mode.
 func (a *Acquisition) ReenterShared() {
-	a.enqueue(call.Invocation{Op: history.OpReenter, Options: subject.Options{Shared: true}})
+	a.enqueue(call.Invocation{Op: history.OpReenter, Shared: true})
 }
 
 // enqueue adds a call to the queue, if the call is possible in the current state. If the queue was

@@ -71,7 +71,7 @@ func TestGeneratorGivesSameHistoryInBothWorlds(t *testing.T) {
 
 func TestPlanRestartsTasks(t *testing.T) {
 	inBothWorlds(t, func(t *testing.T, run runFunc) {
-		crash := fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Start: time.Second}, Duration: time.Second}
+		crash := fault.Fault{Effect: fault.Crash, Start: time.Second, Duration: time.Second}
 		var once, always atomic.Int32
 		var r *executor.Result
 		err := run(t.Context(), fault.Plan{crash}, func(d *executor.Driver) error {

@@ -57,7 +57,7 @@ func TestBudget(t *testing.T) {
 		"too short":    {timedQueue{}, 150 * second, 150 * second, verdict.Unknown, "2m30s ended: 2 of 4 probes were not tried"},
 		"follow-ups":   {timedQueue{followsUp: true}, 200 * second, 200 * second, verdict.Unknown, "1 of 4 probes was not tried, nor any follow-ups"},
 		"a violation":  {timedQueue{fakeQueue: buggy}, 90 * second, 90 * second, verdict.Violation, "3 of 4 probes were not tried"},
-		"measuring":    {timedQueue{fakeQueue: fakeQueue{measure: measures}}, second, second, verdict.Unknown, "before the probes were planned"},
+		"measuring":    {timedQueue{measure: measures}, second, second, verdict.Unknown, "before the probes were planned"},
 		"only a limit": {timedQueue{}, time.Hour, 4 * time.Minute, verdict.OK, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -88,7 +88,7 @@ func (q earlyQueue) run(t *testing.T, backendName string, c explore.Config) (s *
 
 // firstIsEarly returns a queue whose first probe runs early, and has the given histories.
 func firstIsEarly(runs ...string) earlyQueue {
-	return earlyQueue{fakeQueue: fakeQueue{runs: map[int][]string{0: runs}}, early: queueProbes()[:1]}
+	return earlyQueue{runs: map[int][]string{0: runs}, early: queueProbes()[:1]}
 }
 
 const (

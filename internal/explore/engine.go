@@ -167,9 +167,9 @@ const simulations = 16
 func newEngine(w workload.Workload, subject subjects.Subject, s scenario.Scenario, c Config) *engine {
 	e := &engine{
 		Config:    c,
-		Facts:     workload.Facts{Placement: executor.Reused, Unsupported: map[string]string{}},
-		catalog:   newCatalog(),
-		tally:     tally{parts: map[*failure][]*entry{}, hurried: map[*failure]bool{}},
+		Placement: executor.Reused, Unsupported: map[string]string{},
+		catalog: newCatalog(),
+		parts:   map[*failure][]*entry{}, hurried: map[*failure]bool{},
 		subject:   subject,
 		scenario:  s,
 		workload:  w,

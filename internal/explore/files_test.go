@@ -23,7 +23,6 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // fileLocks are further quirks of the adapter in TestMain.
@@ -94,7 +93,7 @@ func TestFileCallsShowRaceOfApplication(t *testing.T) {
 	} {
 		t.Run(only, func(t *testing.T) {
 			a := &subjects.Application{Command: []string{"sh", "-c", "cd {shared}; " + program}, Work: "tick"}
-			s := probeFiles(t, subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: a}, only)
+			s := probeFiles(t, subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: a}, only)
 			wantVerdict(t, s, verdict.Violation)
 			if s.Incomplete != "" {
 				t.Error(s.Incomplete)

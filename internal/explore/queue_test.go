@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/internal/workload"
 )
 
 // startOrder queues the jobs, each of which lasts a minute, and runs them. It returns their indexes in the
@@ -46,7 +45,7 @@ func startOrder(t *testing.T, jobs ...job) (order []int, early int) {
 
 func TestQueueStartsJobsInOrder(t *testing.T) {
 	serial := job{request: limiter.Request{Serial: true}}
-	serialSample := job{request: serial.request, Assignment: workload.Assignment{Sample: true}}
+	serialSample := job{request: serial.request, Sample: true}
 	for name, c := range map[string]struct {
 		jobs []job
 		want []int

@@ -25,12 +25,11 @@ type rwToy struct {
 }
 
 func (t rwToy) subject() subjects.Subject {
-	return subjects.Subject{Spec: subject.Spec{
+	return subjects.Subject{
 		Name: "rw-toy", BucketTTL: true, SharedMode: true, Contract: history.Contract{Lease: history.Fixed},
 		New: func(env subject.Env) (subject.Locker, error) {
 			return &rwClient{rwToy: t, base: &toyClient{env: env}}, nil
-		},
-	}}
+		}}
 }
 
 type rwClient struct {

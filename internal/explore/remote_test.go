@@ -27,7 +27,6 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/wire/wiretest"
 	"github.com/lockproof/lockproof/internal/workload"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // memoryRemote is a Remote with one worker.
@@ -227,7 +226,7 @@ func TestWorkerNeedsItsServer(t *testing.T) {
 	missing.Open = func(context.Context, backend.Options) (backend.Instance, error) {
 		return nil, errors.New("not installed")
 	}
-	subject := subjects.Subject{Spec: subject.Spec{Name: "app:true"}, Application: new(subjects.Application)}
+	subject := subjects.Subject{Name: "app:true", Application: new(subjects.Application)}
 	if err := NewWorker().Add(t.Context(), subject, scenario.Scenario{Backend: missing.Name}, []backend.Kind{missing}); !errors.Is(err, world.ErrOpen) {
 		t.Errorf("got %v", err)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects/program"
-	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -58,7 +57,7 @@ func TestFindingIsRepeatedOnANewServer(t *testing.T) {
 	e := testEngine()
 	x := e.add(script.Probe{Script: "A.acquire"})
 	for range 2 {
-		reused := &job{Assignment: workload.Assignment{Placement: executor.Reused}, began: e.ended}
+		reused := &job{Placement: executor.Reused, began: e.ended}
 		e.addRun(x, e.newRun(e.resultOf(x.probe, verdict.Symptom{Kind: verdict.TwoHolders}), reused))
 	}
 	e.start()

@@ -214,7 +214,7 @@ func TestSampleThatAccusesCountsButItsProbeStillRuns(t *testing.T) {
 	e := testEngine()
 	e.Profile.Takeover = history.Duration(time.Second)
 	x := e.add(script.Probe{Script: "A.acquire"})
-	e.recordEarly(x, &job{Assignment: workload.Assignment{Sample: true}}, report{result: e.libraryRun(t, "A.acquire", atOnce)})
+	e.recordEarly(x, &job{Sample: true}, report{result: e.libraryRun(t, "A.acquire", atOnce)})
 	e.start()
 	if s := e.summarize(); x.Ran() || len(s.Findings) != 1 || !s.Findings[0].Fails() {
 		t.Errorf("has run: %t; findings %+v", x.Ran(), s.Findings)

@@ -62,7 +62,7 @@ func TestFaultIsBlamedOnlyIfTheOverlapBeganAfterIt(t *testing.T) {
 }
 
 func TestLaterFaultIsInNoName(t *testing.T) {
-	reset := fault.Fault{Effect: fault.ResetReply, Trigger: fault.Trigger{Nth: 1}}
+	reset := fault.Fault{Effect: fault.ResetReply, Nth: 1}
 	pause := fault.Fault{Effect: fault.Pause}
 	crash := fault.Fault{Effect: fault.Crash, Target: 2}
 	sigterm := fault.Fault{Effect: fault.Terminate}

@@ -89,7 +89,7 @@ func (t toy) subject() subjects.Subject {
 	if t.renews {
 		contract.Lease = history.Renewed
 	}
-	return subjects.Subject{Spec: subject.Spec{
+	return subjects.Subject{
 		Name: "toy", Contract: contract, Raw: true, BucketTTL: true, Reentrant: t.reentrant, LossSignal: t.neverSignals,
 		New: func(env subject.Env) (subject.Locker, error) {
 			c := &toyClient{toy: t, env: env, id: fmt.Append(nil, env.Runtime.Uint64()), held: map[string]*toyLease{}}
@@ -103,8 +103,7 @@ func (t toy) subject() subjects.Subject {
 				return closingClient{c}, nil
 			}
 			return c, nil
-		},
-	}}
+		}}
 }
 
 type toyClient struct {

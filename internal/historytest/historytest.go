@@ -115,7 +115,7 @@ func (s *scriptState) item(process int, words []string) {
 		return
 	}
 	invoke := history.Event{At: e.At, Client: client, Process: e.Process, Op: op, Phase: history.Invoke,
-		Lock: e.Lock, Task: e.Task, Mode: e.Mode, Grant: e.Grant, Fault: e.Fault, Options: history.Options{Try: e.Try, HasLimit: e.HasLimit, Background: e.Background, Slow: e.Slow}}
+		Lock: e.Lock, Task: e.Task, Mode: e.Mode, Grant: e.Grant, Fault: e.Fault, Try: e.Try, HasLimit: e.HasLimit, Background: e.Background, Slow: e.Slow}
 	switch op {
 	case history.OpStore:
 		invoke.Value = e.Value

@@ -407,7 +407,7 @@ func TestInjectAtOnce(t *testing.T) {
 		r := newRig()
 		crash := inject(t, r.targets, fault.Crash, fault.Trigger{})
 		crash.await()
-		end, err := r.targets.Inject(fault.Fault{Effect: fault.StoreRestart, Target: fault.Store, Trigger: fault.Trigger{Start: time.Hour}}, nil)
+		end, err := r.targets.Inject(fault.Fault{Effect: fault.StoreRestart, Target: fault.Store, Start: time.Hour}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

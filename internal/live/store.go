@@ -62,7 +62,7 @@ type StoreCounts struct {
 // NewStoreFaults returns the faults of one client, none of them active. The name ("c0")
 // is part of the names of the random streams.
 func NewStoreFaults(name string, chooser *SyncChooser) *StoreFaults {
-	return &StoreFaults{tap: tap{name: name, chooser: chooser}}
+	return &StoreFaults{name: name, chooser: chooser}
 }
 
 // LogTo logs the calls of the client's stores as requests, which faults at requests need. It must be

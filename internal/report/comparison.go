@@ -267,7 +267,7 @@ func Comparison(w io.Writer, o TerminalOptions, folder Folder, sections ...Secti
 		}
 	}
 	c := newComparison(sections)
-	t.headline(&view{overview: overview{Verdict: c.Verdict}, Title: c.Title})
+	t.headline(&view{Verdict: c.Verdict, Title: c.Title})
 	t.comparedRows(c.Rows)
 	for _, list := range c.Lists {
 		t.table(list)

@@ -112,11 +112,11 @@ func violating() *executor.Result {
 	s.event(35000, 0, history.OpRelease, history.Invoke, 4, 4)
 	s.event(36000, 0, history.OpRelease, history.Info, 4, 4).NotAfter = 41e9
 	plan := fault.Plan{
-		{Effect: fault.ClockRate, Target: 1, Trigger: fault.Trigger{Start: 0}, Duration: 40 * time.Second, Amount: 9000},
-		{Effect: fault.Pause, Target: 0, Trigger: fault.Trigger{Start: 6900 * time.Millisecond}, Duration: 11600 * time.Millisecond},
-		{Effect: fault.StoreRestart, Target: fault.Store, Trigger: fault.Trigger{Start: 9 * time.Second}, Duration: 1500 * time.Millisecond},
-		{Effect: fault.Crash, Target: 2, Trigger: fault.Trigger{Start: 23 * time.Second}, Duration: 4 * time.Second},
-		{Effect: fault.LoseReply, Target: 0, Trigger: fault.Trigger{Start: 34 * time.Second, Chance: 500}, Duration: 3 * time.Second},
+		{Effect: fault.ClockRate, Target: 1, Start: 0, Duration: 40 * time.Second, Amount: 9000},
+		{Effect: fault.Pause, Target: 0, Start: 6900 * time.Millisecond, Duration: 11600 * time.Millisecond},
+		{Effect: fault.StoreRestart, Target: fault.Store, Start: 9 * time.Second, Duration: 1500 * time.Millisecond},
+		{Effect: fault.Crash, Target: 2, Start: 23 * time.Second, Duration: 4 * time.Second},
+		{Effect: fault.LoseReply, Target: 0, Start: 34 * time.Second, Chance: 500, Duration: 3 * time.Second},
 	}
 	overlap := int64(18512e6 - 17050e6)
 	r := &executor.Result{Scenario: testScenario(plan), Seeded: true, History: s.h, TraceHash: 0x1f00ba9,
@@ -164,7 +164,7 @@ func passing() *executor.Result {
 			at, grant = at+1300, grant+1
 		}
 	}
-	plan := fault.Plan{{Effect: fault.Latency, Target: 1, Trigger: fault.Trigger{Start: 2 * time.Second}, Duration: 6 * time.Second, Amount: int64(40 * time.Millisecond)}}
+	plan := fault.Plan{{Effect: fault.Latency, Target: 1, Start: 2 * time.Second, Duration: 6 * time.Second, Amount: int64(40 * time.Millisecond)}}
 	r := &executor.Result{Scenario: testScenario(plan), Seeded: true, History: s.h, Server: "nats-server 2.15.2",
 		Params:   history.Params{Kind: history.KindRandom, TTL: 10 * time.Second, HealAt: 20 * time.Second, End: 24 * time.Second, Promises: promises(0), Clients: 3},
 		Counters: executor.Counters{StoreOps: 90, Events: 900, Virtual: 24 * time.Second, Wall: 24 * time.Second},

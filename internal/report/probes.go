@@ -71,10 +71,9 @@ const timeSkipped = "idle time was skipped"
 // probesView returns the view of the probes of a lock.
 func probesView(s *explore.Summary) *view {
 	status, reason := s.Verdict()
-	v := &view{Title: titleOf(s.Scenario.Subject, s.Scenario.Backend), Probes: s.Probes, overview: overview{
+	v := &view{Title: titleOf(s.Scenario.Subject, s.Scenario.Backend), Probes: s.Probes,
 		Subject: s.Scenario.Subject, Backend: s.Scenario.Backend, Server: s.Server, Verdict: status, Interrupted: s.Interrupted,
-		Other: s.Scenario.OtherSubject, Notes: s.Notes, TTL: s.Scenario.TTL.D(), TraceHash: probesHash(s), WallSeconds: rounded(s.Wall.Seconds()),
-	}}
+		Other: s.Scenario.OtherSubject, Notes: s.Notes, TTL: s.Scenario.TTL.D(), TraceHash: probesHash(s), WallSeconds: rounded(s.Wall.Seconds())}
 	if v.Other != "" {
 		v.Title = titleOf(v.Subject+" (c0) with "+v.Other+" (c1)", v.Backend)
 	} else if strings.Contains(v.Subject, ":") && s.Library != "" { // a program has a better name than its command

@@ -25,10 +25,9 @@ func runView(r *executor.Result) *view {
 
 // seedsView returns the view of one or more random runs.
 func seedsView(s *search.Summary) *view {
-	v := &view{Findings: seedFindings(s), Outcome: seedsOutcome(s), random: newRandomData(s), overview: overview{
+	v := &view{Findings: seedFindings(s), Outcome: seedsOutcome(s), random: newRandomData(s),
 		Subject: cmp.Or(s.Base.Subject, "recorded history"), Backend: s.Base.Backend, Verdict: s.Verdict, Interrupted: s.Interrupted,
-		Warnings: seedWarnings(s), TTL: s.Base.TTL.D(), TraceHash: hexHash(s.HashOfHashes), WallSeconds: rounded(s.Counters.Wall.Seconds()),
-	}}
+		Warnings: seedWarnings(s), TTL: s.Base.TTL.D(), TraceHash: hexHash(s.HashOfHashes), WallSeconds: rounded(s.Counters.Wall.Seconds())}
 	v.Other = s.Base.OtherSubject
 	v.Title = titleOf(v.Subject+when(v.Other != "", " with "+v.Other), v.Backend)
 	if s.Sample != nil && s.Sample.Server != "" && !scenario.Simulated(v.Backend) {

@@ -33,8 +33,7 @@ func TestNewRemovesAbandonedDirectories(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")
 	cmd.Env = append(os.Environ(), "LOCKPROOF_TEST_TEMPDIR=1")
 	out, err := cmd.CombinedOutput()
-	var ended *exec.ExitError
-	if !errors.As(err, &ended) {
+	if _, ok := errors.AsType[*exec.ExitError](err); !ok {
 		t.Fatalf("the child ended with %v:\n%s", err, out)
 	}
 	if got := tempDirs(t); len(got) != 2 {

@@ -82,7 +82,7 @@ func TestFairCandidatesLeadInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newEventLog()
 		var runs []*running
-		for _, identity := range strings.Fields("a b c d e f") {
+		for identity := range strings.FieldsSeq("a b c d e f") {
 			runs = append(runs, start(open(t, store, identity, func(c *election.Config) { c.Lock.Fair = true }), leads(d, identity, 0)))
 			time.Sleep(ttl)
 		}

@@ -48,8 +48,7 @@ func (b *brokenDriver) ErrorAs(error, any) bool                 { return false }
 func (b *brokenDriver) Close() error                            { return nil }
 
 func (b *brokenDriver) ErrorCode(err error) gcerrors.ErrorCode {
-	var c codedError
-	if errors.As(err, &c) {
+	if c, ok := errors.AsType[codedError](err); ok {
 		return c.code
 	}
 	return gcerrors.Unknown

@@ -48,8 +48,7 @@ func (c dynamoCounter) update(ctx context.Context, token uint64, expression stri
 		ReturnValues:                        types.ReturnValueAllNew,
 		ReturnValuesOnConditionCheckFailure: types.ReturnValuesOnConditionCheckFailureAllOld,
 	})
-	var failed *types.ConditionalCheckFailedException
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*types.ConditionalCheckFailedException](err); ok {
 		return 0, &fence.StaleError{Token: token, Newest: uint64(dynamoNumber(failed.Item["fence"]))}
 	}
 	if err != nil {

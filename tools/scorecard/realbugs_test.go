@@ -24,7 +24,7 @@ func TestCaseCheck(t *testing.T) {
 		"a is not in the broken version": {runWith("c"), runWith("c")},
 		"a is in the fixed version":      {runWith("a", "b"), runWith("a")},
 	} {
-		err := caseResult{realBug: realBug{Want: []string{"a", "b"}}, inBroken: runs[0], inFixed: runs[1]}.check()
+		err := caseResult{Want: []string{"a", "b"}, inBroken: runs[0], inFixed: runs[1]}.check()
 		if errors.Is(err, errUnexpected) != (want != "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
@@ -74,7 +74,7 @@ func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
 }
 
 func TestCaseWithoutFix(t *testing.T) {
-	r := caseResult{realBug: realBug{ID: "R0", Library: allCases()[0].Library, Broken: version{Number: "1"}, Want: []string{"a"}}, inBroken: runWith("a"), inFixed: runWith()}
+	r := caseResult{ID: "R0", Library: allCases()[0].Library, Broken: version{Number: "1"}, Want: []string{"a"}, inBroken: runWith("a"), inFixed: runWith()}
 	page := casesPage([]caseResult{r}, stamp{}, false)
 	if len(r.locks()) != 1 || !strings.Contains(page, "| 1 | none | 12 | found |") || !strings.Contains(page, "| `probe-of-a` | - |") || strings.Contains(page, "Reported in") {
 		t.Errorf("%d versions are probed for:\n%s", len(r.locks()), page)

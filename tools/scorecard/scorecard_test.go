@@ -244,7 +244,7 @@ func TestUnconfirmedFindingIsNoViolation(t *testing.T) {
 	if len(r.Found()) > 0 {
 		t.Errorf("the row counts it as found: %s", r.Verdict())
 	}
-	if (caseResult{realBug: realBug{Want: []string{"a"}}, inBroken: p, inFixed: runWith()}).check() == nil {
+	if (caseResult{Want: []string{"a"}, inBroken: p, inFixed: runWith()}).check() == nil {
 		t.Error("the corpus counts it as found")
 	}
 }

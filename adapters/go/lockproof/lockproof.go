@@ -351,12 +351,10 @@ type session struct {
 
 // start runs f on a new goroutine. A panic there is fatal only until the drop.
 func (s *session) start(f func()) {
-	s.running.Add(1)
-	go func() {
-		defer s.running.Done()
+	s.running.Go(func() {
 		defer s.recoverIfDropped()
 		f()
-	}()
+	})
 }
 
 func (s *session) recoverIfDropped() {

@@ -162,9 +162,7 @@ func (s *server) init(r protocol.Request) protocol.Response {
 	if r.Server != nil {
 		s.env.Server = subject.Server{
 			Address: r.Server.Address, Directory: r.Server.Directory, Namespace: r.Server.Namespace,
-			Credentials: subject.Credentials{
-				User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, PEM: (*subject.PEM)(r.Server.TLS),
-			},
+			User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, PEM: (*subject.PEM)(r.Server.TLS),
 		}
 	}
 	go s.open()

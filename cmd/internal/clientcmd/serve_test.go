@@ -167,7 +167,7 @@ func (f *flaky) Release(ctx context.Context) error {
 }
 
 func TestServeCancelledCallsAndRetriedRelease(t *testing.T) {
-	c := converseWith(t, subjects.Subject{Spec: subject.Spec{New: func(subject.Env) (subject.Locker, error) { return new(flaky), nil }}})
+	c := converseWith(t, subjects.Subject{New: func(subject.Env) (subject.Locker, error) { return new(flaky), nil }})
 	c.send(initLine)
 	c.receive(1)
 	c.expect(2, `"type":"acquire","lock":"a"`, protocol.OK)

@@ -44,8 +44,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // isTransient reports whether a retry may succeed. That is the case for server errors of
 // class 5xx, which include a full disk, and for every client error not listed here.
 func isTransient(err error) bool {
-	var apiErr *jetstream.APIError
-	if errors.As(err, &apiErr) {
+	if apiErr, ok := errors.AsType[*jetstream.APIError](err); ok {
 		return apiErr.Code >= 500
 	}
 	for _, final := range []error{

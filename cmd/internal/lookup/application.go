@@ -20,7 +20,6 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/replica"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // ApplicationHelp describes the command after "--".
@@ -134,7 +133,7 @@ func (f *ApplicationFlags) Subject(ctx context.Context, backendName string) (s s
 	if len(words) > 1 && !strings.HasPrefix(words[1], "-") && !strings.ContainsAny(words[1], " {=:") {
 		name += " " + filepath.Base(words[1])
 	}
-	s = subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + name, Summary: name}, Application: &f.Application}
+	s = subjects.Subject{Name: scenario.ApplicationPrefix + name, Summary: name, Application: &f.Application}
 	s.Source = s.Name
 	if err != nil {
 		return s, err

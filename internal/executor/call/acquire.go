@@ -112,8 +112,8 @@ func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 	// the acquire needs a new number.
 	t.nextProcess()
 	a := t.beginAcquire(ctx, Invocation{
-		Lock:    g.event.Lock,
-		Options: subject.Options{Try: true, Shared: true, NoRenewal: s.NoRenewal},
+		Lock: g.event.Lock,
+		Try:  true, Shared: true, NoRenewal: s.NoRenewal,
 	})
 	if a == nil {
 		g.recordRelease(history.Info, ByClose, 0)

@@ -36,7 +36,7 @@ func (s Scenario) drawOutages(p oracle.Guarantees) (plan fault.Plan) {
 	// Of these three forms of an outage, use the ones that s.Kinds allows.
 	kinds := slices.DeleteFunc([]fault.Fault{
 		// Every request fails at once.
-		{Effect: fault.ErrorReply, Target: fault.Store, Trigger: fault.Trigger{Chance: 1000}},
+		{Effect: fault.ErrorReply, Target: fault.Store, Chance: 1000},
 		// The store is down.
 		{Effect: fault.StoreDown, Target: fault.Store},
 		// The messages of c0 are held back, and delivered when the outage ends.
@@ -81,7 +81,7 @@ func (s Scenario) drawHeldMessages(p oracle.Guarantees) (plan fault.Plan) {
 			plan = append(plan, fault.Fault{
 				Effect:   fault.Hold,
 				Target:   client,
-				Trigger:  fault.Trigger{Start: at},
+				Start:    at,
 				Duration: length,
 			})
 		}

@@ -143,7 +143,7 @@ func TestValidateErrors(t *testing.T) {
 			s.Plan = fault.Plan{{Effect: fault.Pause, Target: 5, Duration: time.Second}}
 		}, []string{"c5", "Target"}},
 		"plan too long": {func(s *scenario.Scenario) {
-			s.Plan = fault.Plan{{Effect: fault.Pause, Trigger: fault.Trigger{Start: time.Minute}, Duration: time.Hour}}
+			s.Plan = fault.Plan{{Effect: fault.Pause, Start: time.Minute, Duration: time.Hour}}
 		}, []string{"1h", "2m0s"}},
 		"kind of another world": {func(s *scenario.Scenario) {
 			s.Backend, s.Kinds = "memory", []fault.Effect{fault.Pause}

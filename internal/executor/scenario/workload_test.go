@@ -38,8 +38,8 @@ func TestWorkloadSettingsCoverAllFields(t *testing.T) {
 			}
 		}
 	}
-	for i := range reflect.TypeFor[scenario.Workload]().NumField() {
-		if field := reflect.TypeFor[scenario.Workload]().Field(i).Name; seen[field] == "" {
+	for field := range reflect.TypeFor[scenario.Workload]().Fields() {
+		if field := field.Name; seen[field] == "" {
 			t.Errorf("no setting sets %s: give it a line in WorkloadSettings", field)
 		}
 	}

@@ -316,7 +316,7 @@ func TestNewEffectsAreProbed(t *testing.T) {
 func TestProbeNamesAndErrors(t *testing.T) {
 	const s = "A.acquire"
 	at, start := Point{Step: StepAcquire, Index: 1}, Point{Step: StepAcquire}
-	late := fault.Fault{Effect: fault.DelayRequest, Trigger: fault.Trigger{Nth: 1}}
+	late := fault.Fault{Effect: fault.DelayRequest, Nth: 1}
 	behind := fault.Fault{Effect: fault.ClockOffset, Amount: -1}
 	ofContender := fault.Fault{Effect: fault.Crash, Target: Contender}
 	untriggered, negative := fault.Fault{Effect: fault.DelayRequest}, history.Profile{Lease: -1}

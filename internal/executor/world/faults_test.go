@@ -8,7 +8,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func TestAllFaultsAreInjectedOrNamed(t *testing.T) {
@@ -19,7 +18,7 @@ func TestAllFaultsAreInjectedOrNamed(t *testing.T) {
 		has, omit fault.Effect
 	}{
 		"a store in memory":        {backend.Memory(), subjects.Subject{}, fault.ErrorReply, fault.ConflictReply},
-		"a library":                {server, subjects.Subject{Spec: subject.Spec{RealServer: true}}, fault.ConflictReply, fault.Pause},
+		"a library":                {server, subjects.Subject{RealServer: true}, fault.ConflictReply, fault.Pause},
 		"a program":                {server, program, fault.ResetRequest, fault.ClockRate},
 		"a program without server": {backend.None(), program, fault.Crash, fault.ResetRequest},
 	} {

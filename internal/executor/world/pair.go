@@ -39,27 +39,25 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 			"%s and %s cannot share a store: only one needs its keys to expire", a.Name, b.Name)
 	}
 	s := subjects.Subject{
-		Spec: subject.Spec{
-			Name:       a.Name,
-			Contract:   a.Contract,
-			RealServer: a.RealServer,
-			BucketTTL:  a.BucketTTL,
+		Name:       a.Name,
+		Contract:   a.Contract,
+		RealServer: a.RealServer,
+		BucketTTL:  a.BucketTTL,
 
-			// The store must provide what either subject needs.
-			Raw:             a.Raw || b.Raw,
-			ValueConditions: a.ValueConditions || b.ValueConditions,
+		// The store must provide what either subject needs.
+		Raw:             a.Raw || b.Raw,
+		ValueConditions: a.ValueConditions || b.ValueConditions,
 
-			// A run may use only what both subjects support.
-			Preemptible: a.Preemptible && b.Preemptible,
-			SharedMode:  a.SharedMode && b.SharedMode,
-			LossSignal:  a.LossSignal && b.LossSignal,
-			Reentrant:   a.Reentrant && b.Reentrant,
-			ReadInWrite: a.ReadInWrite && b.ReadInWrite,
-			Downgrades:  a.Downgrades && b.Downgrades,
-		},
-		Members: []subjects.Subject{a, b},
-		Digest:  a.Digest + b.Digest,
-		Model:   cmp.Or(a.Model, b.Model),
+		// A run may use only what both subjects support.
+		Preemptible: a.Preemptible && b.Preemptible,
+		SharedMode:  a.SharedMode && b.SharedMode,
+		LossSignal:  a.LossSignal && b.LossSignal,
+		Reentrant:   a.Reentrant && b.Reentrant,
+		ReadInWrite: a.ReadInWrite && b.ReadInWrite,
+		Downgrades:  a.Downgrades && b.Downgrades,
+		Members:     []subjects.Subject{a, b},
+		Digest:      a.Digest + b.Digest,
+		Model:       cmp.Or(a.Model, b.Model),
 	}
 	if b.Model != "" && b.Model != s.Model {
 		s.Model += " and of " + b.Model

@@ -62,7 +62,7 @@ func TestLeaders(t *testing.T) {
 		"a leader that is cut off": {history.Events{works(1*ms, 0), hit(2*ms, 0, fault.Partition, begins), works(1100*ms, 1), works(1300*ms, 0)}, "Stop the work"},
 		"a write that is not fenced": {history.Events{
 			works(1*ms, 0), hit(2*ms, 0, fault.Partition, begins), works(1100*ms, 1), hit(1200*ms, 0, fault.Partition, ends),
-			{At: int64(1300 * ms), Op: history.OpWork, Options: history.Options{Conditional: true}},
+			{At: int64(1300 * ms), Op: history.OpWork, Conditional: true},
 		}, "Make each write"},
 		"a standby that is cut off": {history.Events{works(1*ms, 1), hit(2*ms, 0, fault.Partition, begins), works(1300*ms, 0)}, ""},
 		"a former leader that was restarted": {history.Events{

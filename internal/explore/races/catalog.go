@@ -23,7 +23,7 @@ func probe(calls string, f fault.Fault, reaction script.Reaction) script.Probe {
 
 // atWrite returns a fault of the second request of a call, which is the write that follows its read.
 func atWrite(e fault.Effect) fault.Fault {
-	return fault.Fault{Effect: e, Trigger: fault.Trigger{Nth: 2}}
+	return fault.Fault{Effect: e, Nth: 2}
 }
 
 // clockAhead returns the probe in which c0 asks for a lock that c1 holds, with a wall clock that is two leases ahead.
@@ -32,7 +32,7 @@ func clockAhead() script.Probe {
 }
 
 func ofNATSLock() []Race {
-	afterRead := fault.Fault{Effect: fault.Pause, Trigger: fault.Trigger{Nth: 1, Moment: fault.Applied}}
+	afterRead := fault.Fault{Effect: fault.Pause, Nth: 1, Moment: fault.Applied}
 	return []Race{{
 		Name:    "nats-get-put",
 		Summary: "two clients both Get no holder, and both Put themselves as the holder",

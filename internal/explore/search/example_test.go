@@ -32,7 +32,7 @@ func (noLease) Release(context.Context) error { return nil }
 
 // A subject is a plain value and needs no registration.
 func ExampleCampaign() {
-	mine := subjects.Subject{Spec: subject.Spec{Name: "no-lock", New: func(subject.Env) (subject.Locker, error) { return noLock{}, nil }}}
+	mine := subjects.Subject{Name: "no-lock", New: func(subject.Env) (subject.Locker, error) { return noLock{}, nil }}
 	base := scenario.Scenario{Subject: mine.Name, Clients: 2, Duration: scenario.Duration(10 * time.Second)}.WithDefaults()
 	s, err := search.Campaign{Subject: mine, Base: base, First: 1, Seeds: 100, StopAfter: 1}.Run(context.Background())
 	if err != nil {

@@ -203,7 +203,7 @@ func tryShorter(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 // shrinkFeatures removes the entries of s.Features, which are the optional features that the
 // subject uses in the run, one by one. It keeps each removal that try accepts.
 func shrinkFeatures(s scenario.Scenario, try func(scenario.Scenario) bool) {
-	for i := len(s.Features) - 1; i >= 0; i-- {
+	for i := range slices.Backward(s.Features) {
 		simpler := s
 		simpler.Features = slices.Concat(s.Features[:i], s.Features[i+1:])
 		if try(simpler) {

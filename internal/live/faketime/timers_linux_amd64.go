@@ -78,7 +78,7 @@ func (s *Skipper) timerfdSettime(t *trace.Thread) {
 	}
 	m := s.timerfds[id]
 	if m == nil {
-		m = &timerfd{timer: timer{due: never}}
+		m = &timerfd{due: never}
 		s.timerfds[id] = m
 	}
 	m.process, m.fd = t.Process, fd

@@ -26,7 +26,7 @@ type recorder struct {
 }
 
 func newProbe() *recorder {
-	return &recorder{Result: executor.Result{Params: history.Params{Kind: history.KindLibrary, TTL: time.Second, Profile: &history.Profile{}}}}
+	return &recorder{Params: history.Params{Kind: history.KindLibrary, TTL: time.Second, Profile: &history.Profile{}}}
 }
 
 func (r *recorder) event(client int, op history.Op, phase history.Phase) *history.Event {

@@ -134,27 +134,25 @@ func (c *runningContainer) start(ctx context.Context) error {
 		tmpfs[folder] = "rw"
 	}
 	request := testcontainers.GenericContainerRequest{
-		Started: true,
-		Logger:  tclog.NewNoopLogger(),
-		ContainerRequest: testcontainers.ContainerRequest{
-			Image:        c.image.reference,
-			Entrypoint:   []string{"/bin/sh", "-c", containerScript, "lockproof"},
-			Cmd:          command,
-			ExposedPorts: []string{c.image.exposed()},
-			Tmpfs:        tmpfs,
-			Labels:       map[string]string{containerLabel: c.image.server},
-			WaitingFor:   readiness{c.image.ready(), c.drained},
-			ConfigModifier: func(config *container.Config) {
-				config.OpenStdin, config.StdinOnce, config.AttachStdin = true, true, true
-			},
-			HostConfigModifier: func(config *container.HostConfig) {
-				config.AutoRemove = true
-				config.PortBindings = network.PortMap{port: {{HostIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), HostPort: "0"}}}
-			},
-			LifecycleHooks: []testcontainers.ContainerLifecycleHooks{{
-				PostCreates: []testcontainers.ContainerHook{c.attach},
-			}},
+		Started:      true,
+		Logger:       tclog.NewNoopLogger(),
+		Image:        c.image.reference,
+		Entrypoint:   []string{"/bin/sh", "-c", containerScript, "lockproof"},
+		Cmd:          command,
+		ExposedPorts: []string{c.image.exposed()},
+		Tmpfs:        tmpfs,
+		Labels:       map[string]string{containerLabel: c.image.server},
+		WaitingFor:   readiness{c.image.ready(), c.drained},
+		ConfigModifier: func(config *container.Config) {
+			config.OpenStdin, config.StdinOnce, config.AttachStdin = true, true, true
 		},
+		HostConfigModifier: func(config *container.HostConfig) {
+			config.AutoRemove = true
+			config.PortBindings = network.PortMap{port: {{HostIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), HostPort: "0"}}}
+		},
+		LifecycleHooks: []testcontainers.ContainerLifecycleHooks{{
+			PostCreates: []testcontainers.ContainerHook{c.attach},
+		}},
 	}
 	started, err := testcontainers.GenericContainer(ctx, request)
 	c.started = started

@@ -83,7 +83,7 @@ func TestPostgresConflict(t *testing.T) {
 					return errors.Join(exec("BEGIN"), exec("UPDATE t SET n = n + 1"), exec("INSERT INTO t VALUES ($1)", 10), exec("COMMIT"))
 				}
 				must(t, exec("CREATE TEMPORARY TABLE t AS SELECT 0 AS n"))
-				end, err := targets.Inject(fault.Fault{Effect: fault.ConflictReply, Trigger: fault.Trigger{Op: op, Nth: 1}}, nil)
+				end, err := targets.Inject(fault.Fault{Effect: fault.ConflictReply, Op: op, Nth: 1}, nil)
 				must(t, err)
 				if err := attempt(); !strings.Contains(fmt.Sprint(err), "SQLSTATE 40001") || conn.PgConn().TxStatus() != 'I' {
 					t.Errorf("got %v and status %c", err, conn.PgConn().TxStatus())
@@ -126,7 +126,7 @@ func rejectRead(t *testing.T, store lock.Store, p *live.Proxy) {
 	t.Helper()
 	fired := make(chan struct{})
 	targets := live.Targets{Clients: []live.Client{{Proxies: []*live.Proxy{p}}}}
-	end, err := targets.Inject(fault.Fault{Effect: fault.ErrorReply, Trigger: fault.Trigger{Nth: 1}}, func() { close(fired) })
+	end, err := targets.Inject(fault.Fault{Effect: fault.ErrorReply, Nth: 1}, func() { close(fired) })
 	if err != nil {
 		t.Fatal(err)
 	}

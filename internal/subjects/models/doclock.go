@@ -17,14 +17,12 @@ import (
 // DocLock returns a model of doclock that uses a new Lock object for each acquire.
 func DocLock() subjects.Subject {
 	return subjects.Subject{
-		Spec: subject.Spec{
-			Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
-			Raw: true, LossSignal: true, Promises: docLockPromises,
-			Contract: history.Contract{Lease: history.Renewed},
-			New:      func(env subject.Env) (subject.Locker, error) { return &docLocker{env: env}, nil },
-		},
-		Model:  "doclock e207442",
-		Breaks: "mutual-exclusion",
+		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
+		Raw: true, LossSignal: true, Promises: docLockPromises,
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subject.Env) (subject.Locker, error) { return &docLocker{env: env}, nil },
+		Model:    "doclock e207442",
+		Breaks:   "mutual-exclusion",
 	}
 }
 

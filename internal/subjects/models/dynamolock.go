@@ -18,14 +18,12 @@ import (
 // DynamoLock returns a model of dynamolock.
 func DynamoLock() subjects.Subject {
 	return subjects.Subject{
-		Spec: subject.Spec{
-			Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
-			ValueConditions: true, Promises: dynamoLockPromises,
-			Contract: history.Contract{Lease: history.Renewed},
-			New:      func(env subject.Env) (subject.Locker, error) { return newDynamoLocker(env), nil },
-		},
-		Model:  "dynamolock v5 at 6e19a15",
-		Breaks: "mutual-exclusion", // if a holder is suspended
+		Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
+		ValueConditions: true, Promises: dynamoLockPromises,
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subject.Env) (subject.Locker, error) { return newDynamoLocker(env), nil },
+		Model:    "dynamolock v5 at 6e19a15",
+		Breaks:   "mutual-exclusion", // if a holder is suspended
 	}
 }
 

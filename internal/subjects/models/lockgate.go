@@ -30,14 +30,12 @@ func LockGate() subjects.Subject {
 
 func lockGate(name, summary, revision string, times gateVersion) subjects.Subject {
 	return subjects.Subject{
-		Spec: subject.Spec{
-			Name: name, Summary: summary,
-			SharedMode: true, LossSignal: true, Promises: lockGatePromises,
-			Contract: history.Contract{Lease: history.Renewed},
-			New:      func(env subject.Env) (subject.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
-		},
-		Model:  "lockgate " + revision,
-		Breaks: "mutual-exclusion",
+		Name: name, Summary: summary,
+		SharedMode: true, LossSignal: true, Promises: lockGatePromises,
+		Contract: history.Contract{Lease: history.Renewed},
+		New:      func(env subject.Env) (subject.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
+		Model:    "lockgate " + revision,
+		Breaks:   "mutual-exclusion",
 	}
 }
 

@@ -14,19 +14,17 @@ import (
 // NATSLock returns a model of natslock.
 func NATSLock() subjects.Subject {
 	return subjects.Subject{
-		Spec: subject.Spec{
-			Name:       "natslock",
-			Summary:    "natslock v0.1.1: Get, then Put, in a NATS key-value bucket",
-			BucketTTL:  true,
-			LossSignal: true,
-			// A leader is a client: AcquireLead succeeds for every thread that has its id.
-			Contract: history.Contract{Lease: history.Renewed, SharedByThreads: true},
-			Raw:      true,
-			Promises: natslockPromises,
-			New:      func(env subject.Env) (subject.Locker, error) { return newNATSLock(env), nil },
-		},
-		Model:  "natslock v0.1.1",
-		Breaks: "mutual-exclusion",
+		Name:       "natslock",
+		Summary:    "natslock v0.1.1: Get, then Put, in a NATS key-value bucket",
+		BucketTTL:  true,
+		LossSignal: true,
+		// A leader is a client: AcquireLead succeeds for every thread that has its id.
+		Contract: history.Contract{Lease: history.Renewed, SharedByThreads: true},
+		Raw:      true,
+		Promises: natslockPromises,
+		New:      func(env subject.Env) (subject.Locker, error) { return newNATSLock(env), nil },
+		Model:    "natslock v0.1.1",
+		Breaks:   "mutual-exclusion",
 	}
 }
 

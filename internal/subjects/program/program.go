@@ -65,12 +65,11 @@ var capabilities = []protocol.Capability{
 // promises, which depend on the settings, and how it is started.
 func (d Description) Subject(name string) subjects.Subject {
 	can := func(c protocol.Capability) bool { return slices.Contains(d.Can, c) }
-	return subjects.Subject{Spec: subject.Spec{
+	return subjects.Subject{
 		Name: name, Summary: d.Name, Source: name,
 		SharedMode: can(protocol.CanShare), BucketTTL: can(protocol.NeedsExpiry), Reentrant: can(protocol.CanReenter),
 		Downgrades: can(protocol.CanDowngrade), LossSignal: can(protocol.CanSignalLoss) || d.Promises.LossNotice,
-		ReadInWrite: can(protocol.CanReadInWrite), Contract: d.Contract,
-	}}
+		ReadInWrite: can(protocol.CanReadInWrite), Contract: d.Contract}
 }
 
 // Describe asks a program for its description and closes the transport.

@@ -38,11 +38,9 @@ type claims struct {
 // variant returns a subject that is built on package lock.
 func variant(name, summary string, claimed func(subject.Settings) claims, open func(subject.Env) (subject.Locker, error)) subjects.Subject {
 	return subjects.Subject{
-		Spec: subject.Spec{
-			Name: name, Summary: summary, Source: "lock/", New: open,
-			Preemptible: true, LossSignal: true, SharedMode: true, Contract: history.Contract{Lease: history.Renewed},
-			Promises: func(s subject.Settings) history.Promises { return claimed(s).Promises },
-		},
+		Name: name, Summary: summary, Source: "lock/", New: open,
+		Preemptible: true, LossSignal: true, SharedMode: true, Contract: history.Contract{Lease: history.Renewed},
+		Promises:   func(s subject.Settings) history.Promises { return claimed(s).Promises },
 		Guarantees: func(s subject.Settings) oracle.Guarantees { return claimed(s).Guarantees },
 	}
 }

@@ -18,7 +18,7 @@ import (
 // RWLock returns a small read-write lock whose writers can downgrade. Package lock has no downgrade,
 // but other libraries do, and the harness's checks of them need a subject of their own.
 func RWLock() subjects.Subject {
-	return subjects.Subject{Spec: subject.Spec{
+	return subjects.Subject{
 		Name: "rwlock", Summary: "a toy read-write lock with fixed leases and a downgrade", Source: "internal/subjects/reference/rwlock.go",
 		SharedMode: true, Downgrades: true, Contract: history.Contract{Lease: history.Fixed}, New: downgradeBug(0).open,
 		Promises: func(s subject.Settings) history.Promises {
@@ -26,8 +26,7 @@ func RWLock() subjects.Subject {
 			p.Release = history.ReleaseProvesGone
 			p.Tokens = true
 			return p
-		},
-	}}
+		}}
 }
 
 // A downgradeBug selects a mutant of RWLock.

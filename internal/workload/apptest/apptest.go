@@ -18,7 +18,6 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Lease is the lease of the programs under test. It is long enough for a busy host.
@@ -26,7 +25,7 @@ const Lease = 2 * time.Second
 
 // Run probes a on a backend. If only is not empty, it selects the probes by their names.
 func Run(t *testing.T, backendName string, a subjects.Application, only ...string) (*explore.Summary, error) {
-	subject := subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a}
+	subject := subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a}
 	config := explore.Config{Backends: []backend.Kind{backend.None()}, Only: only}
 	s, err := explore.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, config)
 	if err != nil {

@@ -85,7 +85,7 @@ func TestOverloadedTrialConfirmsNothing(t *testing.T) {
 		"the search":      func(t *tuner) { t.measured[0].undisturbed.stalled = 24 * time.Hour },
 		"the final trial": func(t *tuner) { t.lastRound = tally{elapsed: time.Second, stalled: time.Second} },
 	} {
-		c := TuneConfig{Target: Target{Subject: reference.Subject(), Backend: "sim"}, Needs: result.Needs{Survive: time.Second / 2}}
+		c := TuneConfig{Subject: reference.Subject(), Backend: "sim", Needs: result.Needs{Survive: time.Second / 2}}
 		tuner := &tuner{benchmark: newBenchmark(result.Tune, c.Target), c: c}
 		tuner.Needs = c.Needs
 		if _, err := tuner.measure(t.Context(), c.with(3*time.Second, Renewal{Divisor: defaultDivisor})); err != nil {

@@ -55,7 +55,7 @@ func TestProgramTimesItsOwnCalls(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{
-			Target: bench.Target{Subject: subject, Backend: "none", Backends: []backend.Kind{backend.None()}}, Cases: []bench.Case{bench.FirstUse}, Samples: 10,
+			Subject: subject, Backend: "none", Backends: []backend.Kind{backend.None()}, Cases: []bench.Case{bench.FirstUse}, Samples: 10,
 		}))
 		p50, noted := quantile(t, r.Cells[0], 0.5), slices.ContainsFunc(r.Notes, func(s string) bool { return strings.Contains(s, "include the pipe") })
 		if mode == "timed" && (p50 != callTime || noted) || mode == "untimed" && (p50 < pipeTime || !noted) {

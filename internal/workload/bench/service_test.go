@@ -17,7 +17,6 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // serviceArgument makes the test binary runService.
@@ -57,7 +56,7 @@ func tuneService(t *testing.T, flaw, ttl string, c bench.TuneConfig) (*result.Re
 		t.Skip("applications are tested on Linux")
 	}
 	c.Backend = backend.TCPPrefix + apptest.StartStore(t)
-	c.Subject = subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &subjects.Application{
+	c.Subject = subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &subjects.Application{
 		Command: []string{os.Args[0], serviceArgument, "{address}", "{lock}", ttl}, Work: "^tick", Env: []string{"FLAW=" + flaw},
 	}}
 	r, err := bench.Tune(t.Context(), c)

@@ -47,7 +47,7 @@ func renews(work history.Work) bool { return !work.Job && work.Leader.Lock }
 
 // delayLockRequests returns a fault that holds up all of a replica's requests for the lock.
 func delayLockRequests(target int) fault.Fault {
-	return fault.Fault{Effect: fault.DelayRequest, Target: target, Trigger: fault.Trigger{Class: fault.LockRequests, Every: true}}
+	return fault.Fault{Effect: fault.DelayRequest, Target: target, Class: fault.LockRequests, Every: true}
 }
 
 // delayRelease holds up the victim's second request for the lock from now. It is called just before the

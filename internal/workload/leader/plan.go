@@ -30,7 +30,7 @@ type planner struct{ replica.Planner }
 
 // Explore measures the application, and plans and runs its probes.
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
-	e := &planner{Planner: replica.Planner{Exploration: exploration}}
+	e := &planner{Exploration: exploration}
 	if err := e.MeasureApplication(ctx, MeasureCrash, e.planEarly, e.needsTakeover); err != nil {
 		return err
 	}

@@ -129,11 +129,11 @@ func (g *group) noteRequest(q wire.Request) bool {
 		// Do not wait for the transaction of q to commit. After a rollback, withoutFalseWork removes the
 		// unit again.
 		g.Replicas()[q.Client].Note(history.Event{
-			At:      int64(q.Sent),
-			Options: history.Options{Conditional: q.Conditional()},
-			Op:      history.OpWork,
-			Phase:   history.Info,
-			Detail:  q.Text + replica.Arrow + q.Reply,
+			At:          int64(q.Sent),
+			Conditional: q.Conditional(),
+			Op:          history.OpWork,
+			Phase:       history.Info,
+			Detail:      q.Text + replica.Arrow + q.Reply,
 		})
 	}
 	return true

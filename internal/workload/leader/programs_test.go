@@ -26,7 +26,6 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // An elector is a service whose standbys ask so rarely that a leader's mistakes overlap only with the work of a
@@ -226,7 +225,7 @@ func TestStrictGivesStandbyNoMoreTime(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := subjects.Application{Command: []string{os.Args[0], serviceFlag, "copies", "{address}", "{lock}"}, Work: "tick"}
-	s, err := explore.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a},
+	s, err := explore.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a},
 		scenario.Scenario{Backend: backend.TCPPrefix + apptest.StartStore(t)}, explore.Config{Strict: true, Only: []string{"leader/0/crash"}})
 	if err != nil {
 		t.Fatal(err)
@@ -253,7 +252,7 @@ func TestProbeWithoutTakeoverSaysSo(t *testing.T) {
 // probe runs early, so a test can tell the runs apart by counting them.
 func runInOrder(t *testing.T, kind backend.Kind, a subjects.Application, only string) (*explore.Summary, error) {
 	kind.Restarts = func() bool { return false }
-	return explore.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a},
+	return explore.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a},
 		scenario.Scenario{Backend: kind.Name}, explore.Config{Backends: []backend.Kind{kind}, Only: []string{only}})
 }
 

@@ -30,7 +30,7 @@ func (p *probeRunner) whileBusy(call func()) {
 	var delayed, returned atomic.Bool
 	// Delay the victim's next request. Inject also records the delay in the history as a fault, so the
 	// checker does not blame the lock if the delayed request times out.
-	end, err := p.Inject(fault.Fault{Effect: fault.DelayRequest, Target: victim, Trigger: fault.Trigger{Nth: 1}}, func() {
+	end, err := p.Inject(fault.Fault{Effect: fault.DelayRequest, Target: victim, Nth: 1}, func() {
 		delayed.Store(true)
 		p.Notify()
 	})

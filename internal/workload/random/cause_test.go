@@ -38,7 +38,7 @@ func TestCauseIsEstablished(t *testing.T) {
 	}
 	cas := func(at time.Duration, client int) sim.Write { return write(at, client, "k", sim.Conditional) }
 	suspend := func(d time.Duration) fault.Fault {
-		return fault.Fault{Effect: fault.Suspend, Trigger: fault.Trigger{Start: 23 * time.Second}, Duration: d * time.Second}
+		return fault.Fault{Effect: fault.Suspend, Start: 23 * time.Second, Duration: d * time.Second}
 	}
 	type writes = []sim.Write
 	for name, c := range map[string]struct {

@@ -106,12 +106,12 @@ func innermostFrame(stack string) string {
 func addAPIContract(r *executor.Result) {
 	k := r.Oracle
 	p := verdict.Property{
-		Name:     APIContract,
-		Class:    verdict.Notice,
-		Basis:    verdict.Oracle,
-		Verdict:  verdict.OK,
-		Detail:   humanize.Counted(k.Checked, "call") + " did what the API documents",
-		Evidence: verdict.Evidence{Checked: k.Checked},
+		Name:    APIContract,
+		Class:   verdict.Notice,
+		Basis:   verdict.Oracle,
+		Verdict: verdict.OK,
+		Detail:  humanize.Counted(k.Checked, "call") + " did what the API documents",
+		Checked: k.Checked,
 	}
 	switch {
 	case k.Failed > 0:
@@ -138,9 +138,9 @@ func addAPIContract(r *executor.Result) {
 // nanoseconds. It returns a slice with the index of that event, or nil if there is no such event. It
 // skips faults and tampering, because they are not something that the client did.
 func lastEventOf(h history.Events, client int, at int64) []int {
-	for i := len(h) - 1; i >= 0; i-- {
-		ofClient := h[i].Op != history.OpTamper && h[i].Op != history.OpFault
-		if ofClient && h[i].Client == client && h[i].At <= at {
+	for i, v := range slices.Backward(h) {
+		ofClient := v.Op != history.OpTamper && v.Op != history.OpFault
+		if ofClient && v.Client == client && v.At <= at {
 			return []int{i}
 		}
 	}

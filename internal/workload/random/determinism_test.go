@@ -144,9 +144,9 @@ func TestSeedsDiffer(t *testing.T) {
 // changes these hashes. Such a change also invalidates users' recorded seeds, so if it is
 // intended, update the hashes and say so in the changelog.
 func TestPinnedTraceHashes(t *testing.T) {
-	subject := subjects.Subject{Spec: subject.Spec{Name: "frozen", Preemptible: true, New: func(env subject.Env) (subject.Locker, error) {
+	subject := subjects.Subject{Name: "frozen", Preemptible: true, New: func(env subject.Env) (subject.Locker, error) {
 		return frozenLock{env}, nil
-	}}}
+	}}
 	for _, c := range []struct {
 		faults string
 		seed   uint64

@@ -128,7 +128,7 @@ func (l lockLibrary) lock(ctx context.Context, name string) (*lockSession, error
 
 // libraryLock returns a subject that uses lockLibrary unmodified.
 func libraryLock() subjects.Subject {
-	return subjects.Subject{Spec: subject.Spec{
+	return subjects.Subject{
 		Name: "library", RealServer: true, Contract: history.Contract{Lease: history.Connection},
 		Promises: func(subject.Settings) history.Promises {
 			return history.Promises{Tokens: true, FencedOnly: true, EndIsFinal: true}
@@ -136,8 +136,7 @@ func libraryLock() subjects.Subject {
 		New: func(env subject.Env) (subject.Locker, error) {
 			dial := func(ctx context.Context) (net.Conn, error) { return env.Server.Dial(ctx, "tcp", "locks.example:1") }
 			return libraryLocker{env.Server.Namespace, lockLibrary{dial}}, nil
-		},
-	}}
+		}}
 }
 
 type libraryLocker struct {
@@ -173,10 +172,10 @@ func TestLibrarySurvivesCrashesAndOutage(t *testing.T) {
 	s := liveScenario(t, "locks", "latency,partition,partition-replies,hold,crash,store-down", 300*time.Millisecond, 3*time.Second)
 	s.Subject, s.Prologue = "library", nil
 	s.Plan = fault.Plan{
-		{Effect: fault.Crash, Target: 0, Trigger: fault.Trigger{Start: 500 * time.Millisecond}, Duration: 300 * time.Millisecond},
-		{Effect: fault.Crash, Target: 1, Trigger: fault.Trigger{Start: 900 * time.Millisecond}, Duration: 300 * time.Millisecond},
-		{Effect: fault.Crash, Target: 2, Trigger: fault.Trigger{Start: 1300 * time.Millisecond}, Duration: 300 * time.Millisecond},
-		{Effect: fault.StoreDown, Target: fault.Store, Trigger: fault.Trigger{Start: 2 * time.Second}, Duration: 900 * time.Millisecond},
+		{Effect: fault.Crash, Target: 0, Start: 500 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Effect: fault.Crash, Target: 1, Start: 900 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Effect: fault.Crash, Target: 2, Start: 1300 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Effect: fault.StoreDown, Target: fault.Store, Start: 2 * time.Second, Duration: 900 * time.Millisecond},
 	}
 	r, err := random.Run(t.Context(), libraryLock(), s, kind)
 	if err != nil {

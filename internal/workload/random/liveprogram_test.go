@@ -103,11 +103,11 @@ func TestProgramSurvivesProcessFaults(t *testing.T) {
 	subject := testProgram(t, "library")
 	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(3 * time.Second), Processes: true}.WithDefaults()
 	s.Plan = fault.Plan{
-		{Effect: fault.Pause, Target: 0, Trigger: fault.Trigger{Start: 300 * time.Millisecond}, Duration: 500 * time.Millisecond},
-		{Effect: fault.Crash, Target: 1, Trigger: fault.Trigger{Start: 900 * time.Millisecond}, Duration: 300 * time.Millisecond},
-		{Effect: fault.Crash, Target: 2, Trigger: fault.Trigger{Start: 1300 * time.Millisecond}, Duration: 300 * time.Millisecond},
-		{Effect: fault.PartitionReplies, Target: 0, Trigger: fault.Trigger{Start: 1500 * time.Millisecond}, Duration: 300 * time.Millisecond},
-		{Effect: fault.Pause, Target: 2, Trigger: fault.Trigger{Start: 2 * time.Second}, Duration: 500 * time.Millisecond},
+		{Effect: fault.Pause, Target: 0, Start: 300 * time.Millisecond, Duration: 500 * time.Millisecond},
+		{Effect: fault.Crash, Target: 1, Start: 900 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Effect: fault.Crash, Target: 2, Start: 1300 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Effect: fault.PartitionReplies, Target: 0, Start: 1500 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Effect: fault.Pause, Target: 2, Start: 2 * time.Second, Duration: 500 * time.Millisecond},
 	}
 	r, err := random.Run(t.Context(), subject, s, kind)
 	if err != nil {

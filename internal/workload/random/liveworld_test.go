@@ -16,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
-	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -136,7 +135,7 @@ func TestRunRejectsWrongBackendOrSubject(t *testing.T) {
 		},
 		`for subject "reference", not for "natslock"`: func() (*executor.Result, error) { return random.Run(t.Context(), models.NATSLock(), s) },
 		"no New function": func() (*executor.Result, error) {
-			return random.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: s.Subject}}, s)
+			return random.Run(t.Context(), subjects.Subject{Name: s.Subject}, s)
 		},
 	} {
 		if _, err := run(); err == nil || !strings.Contains(err.Error(), want) {

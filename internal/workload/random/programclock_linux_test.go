@@ -42,9 +42,9 @@ func TestProgramClockJump(t *testing.T) {
 	}
 	s := scenario.Scenario{Subject: "wall", Backend: "none", Clients: 2, Processes: true, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(4 * time.Second)}.WithDefaults()
 	s.Plan = fault.Plan{
-		{Effect: fault.Crash, Target: 0, Trigger: fault.Trigger{Start: time.Second}, Duration: time.Second},
-		{Effect: fault.ClockJump, Target: 0, Trigger: fault.Trigger{Start: 1500 * time.Millisecond}, Amount: int64(5 * time.Hour)},
-		{Effect: fault.ClockJump, Target: 0, Trigger: fault.Trigger{Start: 3 * time.Second}, Amount: int64(-7 * time.Hour)},
+		{Effect: fault.Crash, Target: 0, Start: time.Second, Duration: time.Second},
+		{Effect: fault.ClockJump, Target: 0, Start: 1500 * time.Millisecond, Amount: int64(5 * time.Hour)},
+		{Effect: fault.ClockJump, Target: 0, Start: 3 * time.Second, Amount: int64(-7 * time.Hour)},
 	}
 	if _, err := random.Run(t.Context(), subject, s, backend.None()); err != nil {
 		t.Fatal(err)

@@ -161,13 +161,12 @@ type plainRecord struct {
 
 // subject returns the lock as a subject with the given promises.
 func (p plain) subject(promised history.Promises) subjects.Subject {
-	return subjects.Subject{Spec: subject.Spec{
+	return subjects.Subject{
 		Name: "plain", Raw: true, Preemptible: true, LossSignal: p.endless, Contract: history.Contract{Lease: history.Renewed},
 		Promises: func(subject.Settings) history.Promises { return promised },
 		New: func(env subject.Env) (subject.Locker, error) {
 			return &plainLocker{plain: p, env: env, boot: env.Runtime.Uint64(), seen: map[string]seenRecord{}}, nil
-		},
-	}}
+		}}
 }
 
 type seenRecord struct {

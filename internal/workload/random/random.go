@@ -113,12 +113,11 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	// the optional features of the subject that s.Features names.
 	s = s.WithVariant(subject)
 	featured, _ := s.WithFeatures(subject) // ValidateFor has reported any error
-	o := &orchestrator{generator: generator{
+	o := &orchestrator{
 		scenario:   s,
 		promises:   s.Promises(featured),
 		guarantees: s.Guarantees(featured),
-		external:   world.External(featured),
-	}}
+		external:   world.External(featured)}
 	o.sharesServer = rn.shared != nil
 	spec := executor.RunSpec{Subject: subject, Scenario: s, Cold: true, Log: world.LogOutline, Play: o.play}
 	if rn.LogRequests {

@@ -79,7 +79,7 @@ func TestTargetedPauseIsExcusedWhenItFires(t *testing.T) {
 	s := fixture.Short(t, reference.Name, "none")
 	s.World = &scenario.Variant{}
 	s.Plan = fault.Plan{{Effect: fault.Pause, Target: 1, Duration: 12 * time.Second,
-		Trigger: fault.Trigger{Start: 5 * time.Second, Moment: fault.Before, Nth: 3}}}
+		Start: 5 * time.Second, Moment: fault.Before, Nth: 3}}
 	r := simulated(t, s)
 	if len(r.Params.Paused) != 1 {
 		t.Fatalf("faulty: %v", r.Params.Paused)
@@ -125,7 +125,7 @@ func TestTamperingIsRecorded(t *testing.T) {
 }
 
 func TestLostWritesAreRecorded(t *testing.T) {
-	lost := fault.Fault{Effect: fault.LostWrite, Target: fault.Store, Trigger: fault.Trigger{Start: 7 * time.Second}, Amount: int64(6 * time.Second)}
+	lost := fault.Fault{Effect: fault.LostWrite, Target: fault.Store, Start: 7 * time.Second, Amount: int64(6 * time.Second)}
 	s := fixture.Short(t, reference.Name, "none")
 	s.Seed, s.Plan = 3, fault.Plan{lost}
 	r := simulated(t, s)
@@ -133,7 +133,7 @@ func TestLostWritesAreRecorded(t *testing.T) {
 	if at := r.Params.LostWrites; len(at) == 0 || at[0] != lost.Start {
 		t.Errorf("writes were lost at %v", at)
 	}
-	s.Plan = append(s.Plan, fault.Fault{Effect: fault.StaleRead, Target: fault.Store, Trigger: fault.Trigger{Start: 8 * time.Second}, Duration: time.Second, Amount: 1})
+	s.Plan = append(s.Plan, fault.Fault{Effect: fault.StaleRead, Target: fault.Store, Start: 8 * time.Second, Duration: time.Second, Amount: 1})
 	if p, _ := simulated(t, s).Verdict.Property(oracle.Recovery); !strings.HasPrefix(p.Detail, "cannot be checked") {
 		t.Errorf("with stale reads, recovery is %v: %s", p.Verdict, p.Detail)
 	}

@@ -65,7 +65,7 @@ func (e expiring) campaign(t *testing.T, faults string, seeds int) (*search.Summ
 func (e expiring) newCampaign(t *testing.T, faults string, seeds int) search.Campaign {
 	t.Helper()
 	var key expiringKey
-	subject := subjects.Subject{Spec: subject.Spec{
+	subject := subjects.Subject{
 		Name: "expiring", Contract: history.Contract{Lease: cmp.Or(e.declares, history.Fixed)},
 		Promises: func(subject.Settings) history.Promises { return e.promises },
 		New: func(env subject.Env) (subject.Locker, error) {
@@ -75,8 +75,7 @@ func (e expiring) newCampaign(t *testing.T, faults string, seeds int) search.Cam
 			}
 			env.Monotonic = n.Local
 			return program.Start(env, &expiringClient{expiring: e, node: n, key: &key, settings: env.Settings}, nil).Locker(), nil
-		},
-	}, Guarantees: func(subject.Settings) oracle.Guarantees { return e.guarantees }}
+		}, Guarantees: func(subject.Settings) oracle.Guarantees { return e.guarantees }}
 	// The harness must treat the lock as it does a program, whose requests it cannot see. A subject that
 	// says so from the start is refused by the simulator, so this one says it as a feature of each run.
 	external := subject
@@ -301,7 +300,7 @@ func TestProgramQueriedAfterSuspend(t *testing.T) {
 	cp.Base.Workload.ThinkMax = scenario.Duration(time.Millisecond)
 	cp.Base.Plan = fault.Plan{
 		{Effect: fault.Pause, Target: 1, Duration: 500 * time.Millisecond}, // so that c0 is the holder
-		{Effect: fault.Suspend, Trigger: fault.Trigger{Start: 600 * time.Millisecond}, Duration: 2 * time.Second},
+		{Effect: fault.Suspend, Start: 600 * time.Millisecond, Duration: 2 * time.Second},
 	}
 	s := campaign(t, cp)
 	if s.Failed != s.Seeds || property(t, s, verdict.MutualExclusion).Size < int64(time.Millisecond) {

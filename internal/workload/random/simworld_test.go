@@ -66,7 +66,7 @@ func TestSubjectFailureIsError(t *testing.T) {
 			if c.want == sim.ErrStuck {
 				runner.StuckAfter = 50 * time.Millisecond
 			}
-			r, err := runner.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: s.Subject, New: c.make}}, s)
+			r, err := runner.Run(t.Context(), subjects.Subject{Name: s.Subject, New: c.make}, s)
 			if err == nil && r.Stuck != "" {
 				err = sim.ErrStuck
 			}
@@ -81,12 +81,12 @@ func TestIndefiniteAcquireEndsProcess(t *testing.T) {
 	refusal := errors.New("unknown outcome")
 	s := fixture.Short(t, reference.Name, "none")
 	s.Clients = 1
-	r, err := simulateWith(s, subjects.Subject{Spec: subject.Spec{New: func(e subject.Env) (subject.Locker, error) {
+	r, err := simulateWith(s, subjects.Subject{New: func(e subject.Env) (subject.Locker, error) {
 		return lockerFunc(func(ctx context.Context) (subject.Lease, error) {
 			_ = e.Runtime.Sleep(ctx, time.Second)
 			return nil, refusal
 		}), nil
-	}}}, 0)
+	}}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,11 +126,11 @@ func (l *clockedLease) ValidUntil() (time.Duration, bool) {
 func TestExpiryIsRecordedWhileHolderIsPreempted(t *testing.T) {
 	s := fixture.Short(t, reference.Name, "none")
 	s.Clients = 1
-	r, err := simulateWith(s, subjects.Subject{Spec: subject.Spec{New: func(e subject.Env) (subject.Locker, error) {
+	r, err := simulateWith(s, subjects.Subject{New: func(e subject.Env) (subject.Locker, error) {
 		return lockerFunc(func(context.Context) (subject.Lease, error) {
 			return &clockedLease{e.Observe.(*call.Client).Node().Local() + 1, e}, nil
 		}), nil
-	}}}, 1)
+	}}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestSubjectRestartFailureEndsRun(t *testing.T) {
 		return open(env)
 	}
 	s := scenario.Scenario{Clients: 3}.WithDefaults()
-	s.Plan = fault.Plan{{Effect: fault.Crash, Trigger: fault.Trigger{Start: time.Second}}}
+	s.Plan = fault.Plan{{Effect: fault.Crash, Start: time.Second}}
 	if _, err := simulateWith(s, tested, 0); !errors.Is(err, refused) {
 		t.Errorf("the run ended with %v, want %v", err, refused)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/internal/workload/replica"
-	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // environmentOf returns the variables that a replica of a gets on a backend. The
@@ -34,7 +33,7 @@ func environmentOf(t *testing.T, backendName string, a subjects.Application) map
 	t.Setenv("SAME_URL", server.Name)
 	t.Setenv("ALIAS_URL", strings.Replace(server.Name, "127.0.0.1", "localhost", 1))
 	kind := backend.Kind{Name: backendName, Open: server.Open}
-	subject := subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a}
+	subject := subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a}
 	_, err = explore.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, explore.Config{Backends: []backend.Kind{kind}})
 	if err == nil || !strings.Contains(err.Error(), "collide on a port") { // which ends the run at once
 		t.Fatalf("got %v", err)
@@ -70,7 +69,7 @@ func TestEnvironmentLeadsToNoOtherServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("HOME", home)
-	for _, name := range strings.Fields("AWS_ENDPOINT_URL_S3 AWS_PROFILE DATABASE_URL KUBECONFIG KUBERNETES_MASTER HTTP_PROXY XDG_CONFIG_HOME MY_DB") {
+	for name := range strings.FieldsSeq("AWS_ENDPOINT_URL_S3 AWS_PROFILE DATABASE_URL KUBECONFIG KUBERNETES_MASTER HTTP_PROXY XDG_CONFIG_HOME MY_DB") {
 		t.Setenv(name, "production")
 	}
 	env := environmentOf(t, "s3", subjects.Application{})
@@ -81,7 +80,7 @@ func TestEnvironmentLeadsToNoOtherServer(t *testing.T) {
 	})
 	const closed = `DATABASE_URL REDIS_URL CELERY_BROKER_URL AWS_ENDPOINT_URL_DYNAMODB KUBERNETES_MASTER KUBECONFIG_TEXT
 		REDIS_URI REDIS_ADDR VALKEY_URL DB_URL DATABASE_DSN SQLALCHEMY_DATABASE_URI POSTGRES_URI NATS_ADDRESS`
-	for _, name := range strings.Fields(closed) {
+	for name := range strings.FieldsSeq(closed) {
 		if !strings.Contains(env[name]+"/", "127.0.0.1:1/") && !strings.Contains(env[name], `127.0.0.1:1"`) {
 			t.Errorf("%s is %q, want the closed port", name, env[name])
 		}

@@ -128,7 +128,7 @@ func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenar
 		probe:    *s.Probe,
 		paramsOf: params,
 		lease:    params(s).TTL,
-		site:     site{app: app, scenario: s, lock: fmt.Sprintf("lock-%09d", rand.IntN(1e9))},
+		app:      app, scenario: s, lock: fmt.Sprintf("lock-%09d", rand.IntN(1e9)),
 	}
 	g.secrets = secretsOf(app)
 	g.showsProgress = worklog.Progress(s.Probe.Profile.Work)

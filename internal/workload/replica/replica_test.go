@@ -23,7 +23,7 @@ func TestDetachedProcessesEnd(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	text, _ := os.ReadFile(pids)
-	for _, pid := range strings.Fields(string(text)) {
+	for pid := range strings.FieldsSeq(string(text)) {
 		if command, _ := os.ReadFile("/proc/" + pid + "/cmdline"); len(command) > 0 {
 			t.Errorf("process %s has outlived the run", pid)
 		}

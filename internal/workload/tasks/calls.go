@@ -105,7 +105,7 @@ func (g *group) noteBeginning(c *call, r *replica.Replica, id string) {
 	g.Lock()
 	g.tasks.beginnings[id] = append(g.tasks.beginnings[id], http.MethodPost)
 	g.Unlock()
-	r.Note(history.Event{Op: history.OpTask, Phase: history.Invoke, Task: id, Options: history.Options{Slow: c.slow}})
+	r.Note(history.Event{Op: history.OpTask, Phase: history.Invoke, Task: id, Slow: c.slow})
 	c.begun.Store(true)
 	g.Driver().Notify()
 }

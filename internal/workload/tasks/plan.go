@@ -36,7 +36,7 @@ type planner struct {
 
 // Explore measures the application, and plans and runs its probes.
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
-	e := &planner{Planner: replica.Planner{Exploration: exploration}}
+	e := &planner{Exploration: exploration}
 	if err := e.measure(ctx); err != nil {
 		return err
 	}

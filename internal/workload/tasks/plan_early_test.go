@@ -17,7 +17,6 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
-	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -82,9 +81,9 @@ func (q *fakeQueue) Measure(all ...workload.Assignment) func(context.Context) ([
 func (q *fakeQueue) measure(ctx context.Context, backend string, ttl history.Duration) (history.Profile, error) {
 	app := &subjects.Application{TTL: ttl}
 	q.scenario = scenario.Scenario{Kind: history.KindTasks, Backend: backend, TTL: declaredTTL, Application: app}
-	e := &planner{Planner: replica.Planner{Exploration: &workload.Exploration{
+	e := &planner{Exploration: &workload.Exploration{
 		Explorer: q, Facts: new(workload.Facts), Subject: subjects.Subject{Application: app}, Scenario: q.scenario,
-	}}}
+	}}
 	err := e.measure(ctx)
 	return e.Profile, err
 }

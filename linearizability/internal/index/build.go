@@ -384,8 +384,8 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 			Refusal:   &noCall,
 			Sent:      sent,
 			Extended:  sent,
-			Ending:    Ending{Expire: Never, Lost: Never, Crash: Never, Closed: Never},
-			Bounds:    Bounds{Retaken: Never},
+			Expire:    Never, Lost: Never, Crash: Never, Closed: Never,
+			Retaken: Never,
 		}
 		b.ByGrant[g.ID] = g
 		b.Grants = append(b.Grants, g)

@@ -42,14 +42,14 @@ func demands(p *timeline.Pass, bound time.Duration) (all []*demand) {
 		d := latest[key{k.Client, k.Lock}]
 		switch n, _ := slices.BinarySearch(deaths[k.Lock], k.From); {
 		case d == nil || !retries(p, d, k, bound):
-			d = &demand{Span: index.Span{From: k.From, To: k.From}, first: k}
+			d = &demand{From: k.From, To: k.From, first: k}
 			all = append(all, d)
 		case n > 0 && deaths[k.Lock][n-1] > d.From:
 			// Count again from the last crash of a waiter. For example, c0 crashes while it waits, and
 			// its ticket stays in the queue until it times out. c1 then retries its acquire, and has to
 			// queue behind that ticket. The limit is long enough for one such timeout. But if c2 crashes
 			// too, the next retry of c1 has to wait for another.
-			d = &demand{Span: index.Span{From: deaths[k.Lock][n-1], To: k.From}, first: k}
+			d = &demand{From: deaths[k.Lock][n-1], To: k.From, first: k}
 			all = append(all, d)
 		}
 		latest[key{k.Client, k.Lock}] = d

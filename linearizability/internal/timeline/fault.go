@@ -104,7 +104,7 @@ func (t *Timeline) addUnrecordedPauses() {
 	}
 	for _, i := range t.Paused {
 		pause := fault.Fault{Effect: fault.Pause, Target: i.Client}
-		t.Faults = append(t.Faults, Fault{Span: index.Span{From: i.From, To: i.To}, Fault: pause, Began: -1, Ended: -1})
+		t.Faults = append(t.Faults, Fault{From: i.From, To: i.To, Fault: pause, Began: -1, Ended: -1})
 	}
 	slices.SortStableFunc(t.Faults, func(a, b Fault) int { return cmp.Compare(a.From, b.From) })
 }

@@ -194,7 +194,7 @@ func (t *Timeline) readWork() {
 	t.Holds = make([][]*index.Hold, 1)
 	for _, w := range limits.WorkIntervals(&t.Params, t.Index.Events) {
 		t.Holds[0] = append(t.Holds[0], &index.Hold{
-			Span:    index.Span{From: w.From, To: w.To},
+			From: w.From, To: w.To,
 			Acquire: index.Span{From: w.After, To: w.From},
 			Client:  w.Client,
 			Grant:   new(index.Grant),

@@ -58,7 +58,7 @@ func unitRecords(cells []result.Cell) []benchfmt.Record {
 			if (m.Better == result.LowerIsBetter || m.Better == result.HigherIsBetter) && !seen[unit] {
 				seen[unit] = true
 				records = append(records, &benchfmt.UnitMetadata{
-					UnitMetadataKey: benchfmt.UnitMetadataKey{Key: "better"}, OrigUnit: unit, Value: string(m.Better),
+					Key: "better", OrigUnit: unit, Value: string(m.Better),
 				})
 			}
 		}
