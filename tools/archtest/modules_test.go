@@ -33,7 +33,7 @@ var modules = []requirements{
 		"golang.org/x/sys",                        // clocks and locks of the system
 		"gonum.org/v1/gonum",                      // confidence intervals of benchmarks
 	}, []string{
-		"github.com/pmezard/go-difflib", "github.com/rivo/uniseg", "go.yaml.in/yaml/v3",
+		"github.com/pmezard/go-difflib", "github.com/clipperhouse/uax29/v2", "go.yaml.in/yaml/v3",
 	}, "a user of lock or locktest gets no SDK, no server and no Docker", ""},
 	{"backends/nats", []string{module, "github.com/nats-io/nats.go"}, []string{
 		"github.com/klauspost/compress", "github.com/nats-io/nkeys", "github.com/nats-io/nuid", "golang.org/x/crypto", "golang.org/x/sys", "golang.org/x/text",
@@ -60,7 +60,7 @@ var modules = []requirements{
 	{"tools", []string{""}, nil, "nothing imports it", ""},
 	{"examples/ownlock", []string{module}, []string{
 		"github.com/HdrHistogram/hdrhistogram-go", "github.com/anishathalye/porcupine", "github.com/fsnotify/fsnotify", "github.com/gofrs/flock",
-		"github.com/mattn/go-runewidth", "github.com/rivo/uniseg", "golang.org/x/net", "golang.org/x/sys",
+		"github.com/mattn/go-runewidth", "github.com/clipperhouse/uax29/v2", "golang.org/x/net", "golang.org/x/sys",
 	}, "a user of locktest gets no SDK, no server and no Docker", "it models a user's repository"},
 	{"examples/etcdmutex", []string{module, "go.etcd.io/etcd/", "go.uber.org/zap", "google.golang.org/grpc"}, nil, "a lock library as it is, and the server that it is for",
 		"it models a user's repository"},

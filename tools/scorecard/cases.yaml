@@ -2,8 +2,9 @@
 
 - id: R1
   library: {adapter: redis-py, registry: pypi, name: redis, backend: redis}
-  broken: {number: 2.10.6}
-  fixed: {number: 3.0.1}
+  # These releases import distutils, which Python no longer has.
+  broken: {number: 2.10.6, requires: [standard-distutils==3.11.9]}
+  fixed: {number: 3.0.1, requires: [standard-distutils==3.11.9]}
   summary: >-
     Release reads the key and then deletes it, so a late release removes the next holder's lock. Acquire sets the key
     and then its expiry, so a crash between them leaves it for ever.

@@ -11,7 +11,7 @@
     A `LeaderElector` on a Lease for each acquire, with `ReleaseOnCancel` as in the package's example (it is off by
     default); a leader stops when the context of `OnStartedLeading` ends. The library has no try. The adapter's gives up
     when it sees another leader, unless that has not renewed for a ttl: then it waits to take over. The newest release,
-    v0.38.0, needs Go 1.27 and was not run.
+    v0.38.0, was not run.
   docs: https://pkg.go.dev/k8s.io/client-go/tools/leaderelection
   bugs:
     - title: A leader that lost its Lease takes it back, and is never told
@@ -133,7 +133,7 @@
   usage: >-
     A `Lock` with its own session for each acquire, and a lock delay of one lease. The holder stops when the channel
     that `Lock` returns is closed. Failover is long because a session lasts up to twice its ttl, and a waiter that meets
-    the lock delay sleeps for 5s. The newest release, v1.35.0, needs Go 1.26.9 and was not run.
+    the lock delay sleeps for 5s. The newest release, v1.35.0, was not run.
   docs: https://pkg.go.dev/github.com/hashicorp/consul/api#Lock.Lock
   bugs:
     - title: A holder that is cut off learns of its loss only when TCP gives up
