@@ -210,7 +210,7 @@
     adapter: walrus
     registry: pypi
     name: walrus
-    requires: [redis==3.5.3]
+    requires: [redis==3.5.3, standard-distutils==3.11.9]
     backend: redis
   broken: {number: 0.8.0}
   fixed: {number: 0.8.1}
@@ -230,7 +230,7 @@
     adapter: python-redis-lock
     registry: pypi
     name: python-redis-lock
-    requires: [redis==3.5.3]
+    requires: [redis==3.5.3, standard-distutils==3.11.9]
     backend: redis
   broken: {number: 2.3.0}
   fixed: {number: 3.0.0}
