@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
@@ -90,7 +91,7 @@ func looksHashed(name string) bool {
 func isSubdomain(s string) bool { return len(validation.IsDNS1123Subdomain(s)) == 0 }
 
 // isQualifiedName reports whether s is valid as the part of an annotation key after the slash.
-func isQualifiedName(s string) bool { return len(validation.IsQualifiedName(prefixRecord+s)) == 0 }
+func isQualifiedName(s string) bool { return len(content.IsLabelKey(prefixRecord+s)) == 0 }
 
 func lower(c byte) bool { return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' }
 

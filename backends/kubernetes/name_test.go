@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
@@ -53,7 +54,7 @@ func FuzzNames(f *testing.F) {
 			t.Errorf("object %q for %q: %v", objectName(one), one, problems)
 		}
 		for _, prefix := range []string{prefixRecord, prefixRevision} {
-			if problems := validation.IsQualifiedName(prefix + annotationName(one)); len(problems) > 0 {
+			if problems := content.IsLabelKey(prefix + annotationName(one)); len(problems) > 0 {
 				t.Errorf("annotation %q for %q: %v", annotationName(one), one, problems)
 			}
 		}

@@ -119,9 +119,9 @@ func (s *Store) listHashes(ctx context.Context, prefix string) (map[string]bool,
 	found := make(map[string]bool)
 	node := func(ctx context.Context, master *redis.Client) error {
 		names := master.ScanType(ctx, 0, globEscaper.Replace(s.prefix+prefix)+"*", scanCount, "hash").Iterator()
-		for names.Next(ctx) {
+		for name := range names.Vals(ctx) {
 			mu.Lock()
-			found[strings.TrimPrefix(names.Val(), s.prefix)] = true
+			found[strings.TrimPrefix(name, s.prefix)] = true
 			mu.Unlock()
 		}
 		return names.Err()
@@ -146,11 +146,12 @@ func (s *Store) listDir(ctx context.Context, dir, prefix string, found map[strin
 		}
 	}
 	pairs := master.HScan(ctx, s.prefix+dir, 0, revisionField+"*", scanCount).Iterator()
-	for pairs.Next(ctx) {
-		if key := dir + strings.TrimPrefix(pairs.Val(), revisionField); strings.HasPrefix(key, prefix) {
+	isField := true // each field is followed by its value
+	for item := range pairs.Vals(ctx) {
+		if key := dir + strings.TrimPrefix(item, revisionField); isField && strings.HasPrefix(key, prefix) {
 			found[key] = true
 		}
-		pairs.Next(ctx) // the field's value
+		isField = !isField
 	}
 	return pairs.Err()
 }

@@ -67,8 +67,8 @@ func freshRedis(t testing.TB) (store *redis.Store, client *goredis.Client, prefi
 	client, prefix = connectRedis(t, ""), "lockproof-test-"+rand.Text()[:10]+":"
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
-		for keys := client.Scan(ctx, 0, prefix+"*", 1000).Iterator(); keys.Next(ctx); {
-			if err := client.Del(ctx, keys.Val()).Err(); err != nil {
+		for key := range client.Scan(ctx, 0, prefix+"*", 1000).Iterator().Vals(ctx) {
+			if err := client.Del(ctx, key).Err(); err != nil {
 				t.Error(err)
 			}
 		}

@@ -59,8 +59,8 @@ func redisBaseline(ctx context.Context, client *goredis.Client, key string) (bac
 func dropRedis(ctx context.Context, client *goredis.Client, o backend.Options) error {
 	for _, namespace := range []string{o.Namespace, setup.BaselineNamespace(o)} {
 		keys := client.Scan(ctx, 0, namespace+":*", 1000).Iterator()
-		for keys.Next(ctx) {
-			if err := client.Del(ctx, keys.Val()).Err(); err != nil {
+		for key := range keys.Vals(ctx) {
+			if err := client.Del(ctx, key).Err(); err != nil {
 				return fmt.Errorf("delete the keys of %s: %w", namespace, err)
 			}
 		}
