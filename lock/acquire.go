@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,6 +78,8 @@ type call struct {
 	obstacle    *HeldError
 	readToken   uint64
 	readAgainAt time.Duration
+	// waitsFor is like obstacle, but is nil once the call has seen that obstacle go. Other tasks may read it.
+	waitsFor atomic.Pointer[HeldError]
 	// cleanups are the tasks that give keys back. unfreed counts those of their keys that may still
 	// keep others from the lock.
 	cleanups group
@@ -131,18 +134,6 @@ func (a *call) acquire() (*Lease, error) {
 	}
 }
 
-// limit returns a context that ends when the call must return because of its wait limit. The wait
-// itself ends at the deadline, but the requests that are needed to give up take a little longer.
-func (a *call) limit(ctx context.Context) (_ context.Context, stop func()) {
-	switch a.o.waitLimit {
-	case never:
-		return ctx, func() {}
-	case 0:
-		return withTimeout(context.WithValue(ctx, givesUpKey{}, true), a.rt, 2*a.cfg.answerLimit(), errOutOfTime)
-	}
-	return withTimeout(ctx, a.rt, a.o.waitLimit+a.cfg.overtime(), errOutOfTime)
-}
-
 // attempt tries for the lock under a new id. Unless it succeeds, it gives back what it has taken.
 func (a *call) attempt(ctx context.Context) (*Lease, error) {
 	a.id = fmt.Sprintf("%016x%016x", a.rt.Uint64(), a.rt.Uint64())
@@ -177,6 +168,7 @@ func (a *call) attempt(ctx context.Context) (*Lease, error) {
 func (a *call) check(ctx context.Context, v *view) error {
 	a.readers = v.Readers
 	if a.isOpen(v) {
+		a.waitsFor.Store(nil)
 		return a.checkLeases()
 	}
 	return a.blockedBy(ctx, v, nil)
@@ -190,14 +182,6 @@ func (a *call) checkLeases() error {
 		}
 	}
 	return nil
-}
-
-// checkWait returns held if the call may wait for it no longer.
-func (a *call) checkWait(held *HeldError) error {
-	if a.rt.Now() >= a.deadline {
-		return held
-	}
-	return a.checkLeases()
 }
 
 // failure turns the error of the last attempt into that of Acquire.
@@ -215,7 +199,7 @@ func (a *call) failure(ctx context.Context, err error) error {
 		reason = &held
 	}
 	if !keysFreed {
-		reason = fmt.Errorf("%w; its record may still name this client", indefinite(reason))
+		reason = a.repeater.explain(fmt.Errorf("%w; its record may still name this client", indefinite(reason)))
 	}
 	if atLimit {
 		reason = fmt.Errorf("%w: %w", ErrWaitLimit, reason)
@@ -233,6 +217,8 @@ func (a *call) reason(ctx context.Context, err error) (atLimit bool, _ error) {
 		return false, err
 	case errors.Is(err, ErrHeld):
 		return true, err
+	case errors.Is(err, errAbandoned):
+		return true, cmp.Or(a.waitsFor.Load(), a.obstacle)
 	case timeIsUp && storeAnswers && a.obstacle != nil:
 		return true, a.obstacle
 	case timeIsUp && storeAnswers:

@@ -22,9 +22,11 @@ const shortList = 16
 // outlastReaders evicts the readers of v for the writer h, and renews h meanwhile. Each renewal drops
 // those that are done, so that other callers need not look for them.
 func (a *call) outlastReaders(ctx context.Context, h *hold, v *view) error {
+	ctx, stopWaiting := a.untilDeadline(ctx)
+	defer stopWaiting()
 	evicted := a.evicted
 	renew := func(ctx context.Context) error { return h.renew(ctx, evicted.dropFrom) }
-	beat := a.startHeartbeat(h, renew)
+	beat := a.keepAlive(h, evicted.dropFrom)
 	// A writer that gives up soon should not pay for a long list, so it first waits for a sample alone.
 	if headStart := min(time.Duration(len(v.Readers)/shortList)*a.cfg.instant(), a.cfg.PollEvery); headStart > 0 {
 		briefly, stop := withTimeout(ctx, a.rt, headStart, errHeadStartOver)
@@ -64,7 +66,7 @@ func (a *call) evictAll(ctx context.Context, ids []string, token uint64, renew f
 			return err
 		}
 		a.evicted.add(ids[i])
-		if shorten && leaving.Add(-1) == 0 && a.rt.Now() < a.deadline {
+		if shorten && leaving.Add(-1) == 0 && !a.nearsDeadline() {
 			_ = renew(ctx) // a lost lease shows in the next check
 		}
 		return nil
@@ -76,13 +78,16 @@ func (a *call) evictAll(ctx context.Context, ids []string, token uint64, renew f
 // either, because it needs the time to give the record back.
 func (a *call) evictionCheck(token uint64, held bool) func(*view) error {
 	written := false
+	var reader *HeldError
 	return func(v *view) error {
 		switch {
 		case !a.isOpen(v):
-			return a.checkWait(a.heldBy(v, token))
+			reader = a.heldBy(v, token)
+			return a.checkWait(reader)
 		case written && held:
 			return a.checkWait(a.obstacle)
 		}
+		a.waitsFor.CompareAndSwap(reader, nil) // unless the call has waited for another reader since
 		written = true
 		return nil
 	}

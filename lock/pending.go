@@ -45,7 +45,7 @@ func (a *call) createKey(ctx context.Context, key string, ttl time.Duration) (*h
 	if err != nil {
 		return nil, nil, err
 	}
-	return h, a.startHeartbeat(h, nil), nil
+	return h, a.keepAlive(h, noEdit), nil
 }
 
 // giveBack frees a key of the attempt in the background.

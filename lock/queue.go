@@ -90,6 +90,7 @@ func (a *call) waitInQueue(ctx context.Context, enter entrance, queue []ticket) 
 		before = min(before, len(others))
 		if err == nil {
 			err = a.outlast(ctx, others)
+			a.waitsFor.Store(nil)
 		}
 		if err != nil && !errors.Is(err, errLookAgain) {
 			return err

@@ -80,11 +80,8 @@ type heartbeat struct {
 	running group
 }
 
-// startHeartbeat calls renew every RenewEvery until the lease of h ends. If renew is nil, it calls h.renew.
+// startHeartbeat calls renew every RenewEvery until the lease of h ends.
 func (s *session) startHeartbeat(h *hold, renew func(context.Context) error) *heartbeat {
-	if renew == nil {
-		renew = func(ctx context.Context) error { return h.renew(ctx, noEdit) }
-	}
 	ctx, stop := context.WithCancel(h.ctx)
 	b := &heartbeat{stop: stop}
 	b.running.add()

@@ -51,7 +51,7 @@ func (a *call) enterAsWriter(ctx context.Context) (*hold, grant, error) {
 			if len(r.Readers) == 0 {
 				complete(r)
 			}
-			return a.checkReaders(ctx, r)
+			return a.awaitReaders(ctx, r)
 		}
 		return h.acquire(ctx, c)
 	})
@@ -76,17 +76,24 @@ func (a *call) enterAsWriter(ctx context.Context) (*hold, grant, error) {
 // raiseToken makes sure that r's token is at least Config.FirstToken once 1 has been added to it.
 func (a *call) raiseToken(r *record) { r.Token = max(r.Token+1, a.cfg.FirstToken) - 1 }
 
-// checkReaders returns a *HeldError if a writer that cannot wait sees at a glance that a reader of r
-// holds the lock. It should not take the record, and keep new readers out, in vain.
-func (a *call) checkReaders(ctx context.Context, r *record) error {
-	if a.rt.Now() < a.deadline {
-		return nil
+// awaitReaders keeps a writer that has no time left from taking the record, and keeping new readers out, in vain.
+// Near its deadline, it polls a sample of the readers of r until they have left, or returns a *HeldError.
+func (a *call) awaitReaders(ctx context.Context, r *record) error {
+	for polls := a.newBackoff(0); a.nearsDeadline(); {
+		keys, err := a.readerKeys(ctx, sample(r.Readers))
+		live := a.notOpen(keys)
+		if len(live) == 0 {
+			return err
+		}
+		a.noteObstacle(a.heldBy(live[0], r.ReadToken))
+		if err := a.checkWait(a.obstacle); err != nil {
+			return err
+		}
+		if _, err := polls.pause(ctx, a.deadline); err != nil {
+			return err
+		}
 	}
-	keys, err := a.readerKeys(ctx, sample(r.Readers))
-	if live := a.notOpen(keys); len(live) > 0 {
-		return a.heldBy(live[0], r.ReadToken)
-	}
-	return err
+	return nil
 }
 
 // enterAsReader returns a hold on the reader's own key, whose id the lock's record lists.
@@ -95,6 +102,11 @@ func (a *call) enterAsReader(ctx context.Context) (*hold, grant, error) {
 	h, beat, err := a.createKey(ctx, a.readerKey(a.id), a.cfg.TTL)
 	if err != nil {
 		return nil, grant{}, err
+	}
+	if a.cfg.Fair { // another reader may list it while it waits
+		var stopWaiting func()
+		ctx, stopWaiting = a.untilDeadline(ctx)
+		defer stopWaiting()
 	}
 	var listed *view
 	err = a.inTurn(ctx, func(c claim, company []string) (err error) {
