@@ -116,7 +116,7 @@ var reverts = []struct {
 	{"reader-below-first-token", "TestReaderGetsFirstTokenAfterEarlierReader",
 		"shared.go", edits{`r.ReadToken < a.cfg.FirstToken`: `$0 && !UNDONE`}},
 	{"departed-reader-named", "TestWaitLimitNamesReaderThatStillHolds",
-		"evict.go", edits{`a.checkWait(a.heldBy(v, token))`: `a.checkWait(map[bool]*HeldError{false: a.heldBy(v, token), true: a.obstacle}[UNDONE])`}},
+		"evict.go", edits{`a.checkWait(reader)`: `a.checkWait(map[bool]*HeldError{false: reader, true: a.obstacle}[UNDONE])`}},
 	{"unreadable-reader-dropped", "TestReaderWhoseKeyCannotBeReadStaysListed",
 		"evict.go", edits{`} else if !errors.Is(err, ErrHeld) {`: `} else if UNDONE && keys[i] == nil { evicted.add(ids[i]) $0`}},
 	{"takeover-taken-for-force", "TestForceReleaseAfterTakeoverIsConflict",
