@@ -38,28 +38,42 @@ func applicationEngine(kind history.Kind) (*engine, *viewer) {
 
 // An outcome is the result of a probe: its symptoms, and the faults that its script has added before them.
 type outcome struct {
-	kinds []verdict.SymptomKind
-	after []fault.Effect
-	task  string // the task that the symptoms name, if any
+	kinds  []verdict.SymptomKind
+	after  []fault.Fault
+	task   string // the task that the symptoms name, if any
+	client int    // that shows the symptoms
 }
 
 func symptoms(kinds ...verdict.SymptomKind) outcome { return outcome{kinds: kinds} }
 
-func (s outcome) following(effects ...fault.Effect) outcome { return outcome{s.kinds, effects, s.task} }
+func (s outcome) following(effect fault.Effect) outcome {
+	s.after = []fault.Fault{{Effect: effect}}
+	return s
+}
 
-func (s outcome) ofTask() outcome { return outcome{s.kinds, s.after, "1"} }
+// afterLateRelease adds the fault with which the probe leader/0/terminate/comes-back delays a release.
+func (s outcome) afterLateRelease(client int) outcome {
+	s.after = []fault.Fault{{Effect: fault.DelayRequest, Class: fault.LockRequests, Nth: 2}}
+	s.client = client
+	return s
+}
+
+func (s outcome) ofTask() outcome {
+	s.task = "1"
+	return s
+}
 
 // runOf returns a run of the planned probe x.
 func (e *engine) runOf(x *entry, s outcome) *executor.Result {
 	var all []verdict.Symptom
 	for _, kind := range s.kinds {
 		property := map[verdict.SymptomKind]string{verdict.Stuck: verdict.Termination}[kind]
-		all = append(all, verdict.Symptom{Kind: kind, Property: property, At: 2, Task: s.task})
+		all = append(all, verdict.Symptom{Kind: kind, Property: property, At: 2, Task: s.task, Client: s.client})
 	}
 	r := e.resultOf(x.probe, all...)
 	r.Params.Kind, r.Params.Profile = e.scenario.Kind, &e.Profile
-	for _, effect := range s.after {
-		r.History = append(r.History, firesAt(0, fault.Fault{Effect: effect}))
+	for _, f := range s.after {
+		r.History = append(r.History, firesAt(0, f))
 	}
 	return r
 }
@@ -107,6 +121,7 @@ func TestTwoFaultsAreBlamedOnlyIfEachPassesAlone(t *testing.T) {
 		{history.KindLeader, "standby/0/clock-jump/slow-leader", "standby/0/clock-jump", late.following(fault.Latency)},
 		{history.KindLeader, "standby/0/partition", "leader/0/crash", late.following(fault.Crash)},
 		{history.KindLeader, "leader/0/pause/terminate", "leader/0/terminate", late.following(fault.Terminate)},
+		{history.KindLeader, "leader/0/terminate/comes-back", "leader/1/delay-request", late.afterLateRelease(script.Victim)},
 		{history.KindTasks, "idle/0/partition/resets", "idle/0/disconnect", twice.following(fault.Disconnect)},
 		{history.KindTasks, "claim/1/delay-reply/terminate", "claim/1/delay-reply/brief", twice.following(fault.Terminate)},
 		{history.KindTasks, "ack/1/clock-ahead", "ack/1/delay-request/brief", twice.following(fault.DelayRequest)},
@@ -148,6 +163,12 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		"and one that releases before it stops": {history.KindLeader, map[string]outcome{
 			"leader/0/partition": late, "leader/0/terminate": late,
 		}, []string{"late-work in leader/0/partition", "late-work in leader/0/terminate"}},
+		"and one that ignores SIGTERM, so that a renewal is delayed": {history.KindLeader, map[string]outcome{
+			"leader/0/partition": late, "leader/1/delay-request": late, "leader/0/terminate/comes-back": late.afterLateRelease(script.Victim),
+		}, []string{"late-work in leader/0/partition"}},
+		"and one whose release frees its successor's lock": {history.KindLeader, map[string]outcome{
+			"leader/0/partition": late, "leader/1/delay-request": late, "leader/0/terminate/comes-back": late.afterLateRelease(script.Contender),
+		}, []string{"late-work in leader/0/partition", "late-work in leader/0/terminate/comes-back"}},
 		"and one that does not lead again": {history.KindLeader, map[string]outcome{
 			"leader/0/partition": symptoms(verdict.LateWork, verdict.Stuck), "leader/1/error-reply": symptoms(verdict.Stuck),
 		}, []string{"late-work in leader/0/partition", "stuck in leader/0/partition"}},

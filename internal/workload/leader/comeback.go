@@ -50,15 +50,14 @@ func delayLockRequests(target int) fault.Fault {
 	return fault.Fault{Effect: fault.DelayRequest, Target: target, Class: fault.LockRequests, Every: true}
 }
 
-// delayRelease holds up the victim's second request for the lock from now. It is called just before the
-// victim is terminated, and returns a function that delivers the request.
+// delayRelease returns a fault that holds up the victim's second request for the lock. It is injected just
+// before the victim is terminated.
 //
 // That tests whether a release is atomic. For example, c0 reads the lock, finds its own name, and sends
 // a deletion, which arrives after c1 has taken over. A release in one request is not delayed. The
 // probe misses the bug if another request, such as a last renewal, comes before the read.
-func (g *group) delayRelease() (deliver func()) {
-	second := fault.Trigger{Class: fault.LockRequests, Nth: 2}
-	return g.Inject(fault.Fault{Effect: fault.DelayRequest, Target: script.Victim, Trigger: second}, nil)
+func delayRelease() fault.Fault {
+	return fault.Fault{Effect: fault.DelayRequest, Target: script.Victim, Class: fault.LockRequests, Nth: 2}
 }
 
 // letBack calls "end", which ends the fault that holds up the victim. If another replica leads, letBack

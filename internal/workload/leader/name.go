@@ -97,7 +97,8 @@ func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	for _, f := range workload.OtherFaults(r, s) {
 		at := script.Point{Step: Leader}
 		switch {
-		case f == delayLockRequests(script.Victim):
+		case f == delayLockRequests(script.Victim), f == delayRelease() && s.Client == script.Victim:
+			// A late release harms only the successor. If the victim itself works on, the delay may have hit a renewal.
 			at.Index = classIndex[fault.LockRequests]
 		case f.Effect == fault.Terminate:
 			at.Step = p.Point.Step

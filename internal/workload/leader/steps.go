@@ -205,7 +205,7 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	}
 	deliver := func() {}
 	if f.Effect == fault.Terminate && g.probe.Reaction == comesBack {
-		deliver = g.delayRelease()
+		deliver = g.Inject(delayRelease(), nil)
 	}
 	if g.probe.Reaction == slowLeader {
 		defer g.slowDownLeader()()
