@@ -193,6 +193,9 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		"even if it was taken for a part of the claim": {history.KindTasks, map[string]outcome{
 			"ack/1/reset-request": stops, "claim/2/reset-reply": stops,
 		}, []string{"takes-no-tasks in ack/1/reset-request"}},
+		"a claim that was taken for a part of the acknowledgment": {history.KindTasks, map[string]outcome{
+			"claim/2/reset-reply": lost.ofTask(), "ack/1/reset-reply": lost.ofTask(),
+		}, []string{"task-lost in claim/2/reset-reply"}},
 		"and a lost reply strands a task": {history.KindTasks, map[string]outcome{
 			"work/0/partition": symptoms(verdict.TakesNoTasks, verdict.TaskLost), "claim/1/reset-reply": lost,
 		}, []string{"takes-no-tasks in work/0/partition", "task-lost in claim/1/reset-reply"}},
@@ -211,6 +214,16 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		if got := stories(e.summarize()); !slices.Equal(got, slices.Sorted(slices.Values(c.want))) {
 			t.Errorf("%s: found %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+// An idle replica asks for its next task right after an acknowledgment, so that request is in both steps.
+func TestLossOfTaskThatNeverBeganIsNotBlamedOnItsAcknowledgment(t *testing.T) {
+	const probe = "ack/1/reset-reply"
+	e, _ := applicationEngine(history.KindTasks)
+	e.playAll(t, map[string]outcome{probe: symptoms(verdict.TaskLost).ofTask()}, probe)
+	if s := e.summarize(); len(s.Findings) != 1 || !strings.Contains(s.Findings[0].Title, "in the claim") {
+		t.Errorf("found %+v", s.Findings)
 	}
 }
 

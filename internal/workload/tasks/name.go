@@ -113,8 +113,8 @@ func (Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 // requestsOf returns the requests at which the symptom s of r may have arisen.
 func requestsOf(r *executor.Result, s verdict.Symptom) []string {
 	f := taskFault(r.Scenario.Probe)
-	step := r.Scenario.Probe.Point.Step
-	unbegun := s.Task != "" && !begunBeforeFault(r.History, s.Task) // so nobody has acknowledged it
+	step := stepOf(r, s)
+	unbegun := harmsUnbegunTask(r.History, s)
 	switch {
 	case f.Effect == "":
 		return []string{Claim}
@@ -128,7 +128,7 @@ func requestsOf(r *executor.Result, s verdict.Symptom) []string {
 		return []string{atFailure}
 	case f.Effect == fault.Crash && s.Kind != verdict.TaskLost:
 		return []string{Requeue} // the dead replica does nothing, so the harm comes from the recovery
-	case step == Claim && claimMayBeAck(r.Scenario.Probe) && !unbegun:
+	case step == Claim && hitsBothSteps(r.Scenario.Probe) && !unbegun:
 		return []string{Claim, Ack}
 	case step == Claim, step == Ack, step == Requeue:
 		return []string{step}
@@ -150,20 +150,31 @@ func requestsOf(r *executor.Result, s verdict.Symptom) []string {
 	return requests
 }
 
-// claimMayBeAck reports whether the request of the claim at which p is aimed has the same kind as one of the
-// acknowledgment. A busy replica begins a task right after it has acknowledged the last one, so the
-// measurement may take an acknowledgment for a part of the claim.
-func claimMayBeAck(p *script.Probe) bool {
-	m := p.Profile.Work.Tasks
-	claim, i := Requests(m, Claim), p.Point.Index-1
-	return 0 <= i && i < len(claim) && slices.Contains(Requests(m, Ack), claim[i])
+// stepOf returns the step in which the fault of r did the harm s. That is the step at which it was aimed,
+// unless the run shows that the measurement has mistaken a claim for an acknowledgment.
+func stepOf(r *executor.Result, s verdict.Symptom) string {
+	if hitsBothSteps(r.Scenario.Probe) && harmsUnbegunTask(r.History, s) {
+		return Claim
+	}
+	return r.Scenario.Probe.Point.Step
 }
 
-// begunBeforeFault reports whether a replica had begun the task when the first fault fired.
-func begunBeforeFault(h history.Events, task string) bool {
+// hitsBothSteps reports whether p is aimed at a kind of request that was measured as a part of both the claim
+// and the acknowledgment. A replica asks for a task right after it has acknowledged the last one, so the
+// measurement may take either request for a part of the other step.
+func hitsBothSteps(p *script.Probe) bool {
+	m := p.Profile.Work.Tasks
+	other := map[string]string{Claim: Ack, Ack: Claim}[p.Point.Step]
+	kinds, i := Requests(m, p.Point.Step), p.Point.Index-1
+	return 0 <= i && i < len(kinds) && slices.Contains(Requests(m, other), kinds[i])
+}
+
+// harmsUnbegunTask reports whether s concerns a task that no replica had begun when the first fault fired.
+// Nobody was acknowledging such a task.
+func harmsUnbegunTask(h history.Events, s verdict.Symptom) bool {
 	end := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault })
-	return slices.ContainsFunc(worklog.Tasks(h[:max(0, end)]).Tasks, func(t *worklog.Task) bool {
-		return t.ID == task && len(t.Runs) > 0
+	return s.Task != "" && !slices.ContainsFunc(worklog.Tasks(h[:max(0, end)]).Tasks, func(t *worklog.Task) bool {
+		return t.ID == s.Task && len(t.Runs) > 0
 	})
 }
 
@@ -182,7 +193,7 @@ var taskMoments = map[string]string{
 // Title returns the title of a finding, which is represented by the symptom s of the run r.
 func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	f := taskFault(r.Scenario.Probe)
-	step := r.Scenario.Probe.Point.Step
+	step := stepOf(r, s)
 	race := step == Requeue && r.Scenario.Probe.Reaction == script.Brief
 	if race && s.Lacks != "" {
 		// The repetition that the delivery allows is due to the crash with which the probe begins.
