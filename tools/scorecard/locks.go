@@ -76,6 +76,8 @@ type bug struct {
 	Note   string `json:"note,omitempty"`
 	// Report is a file in results/bug-reports. Every bug has one.
 	Report string `json:"report,omitempty"`
+	// Withdrawn reports that Script no longer shows the bug in a later release, so that Report need not be filed.
+	Withdrawn bool `json:"withdrawn,omitempty"`
 }
 
 type status string
@@ -90,6 +92,9 @@ const (
 
 // Counts reports whether b counts as a violation by the library.
 func (b bug) Counts() bool { return b.Status != documented && b.Status != inherited }
+
+// Current reports whether b may still be in the latest release.
+func (b bug) Current() bool { return b.Status != fixed && !b.Withdrawn }
 
 //go:embed rows/*.yaml cases.yaml
 var definitions embed.FS

@@ -123,16 +123,22 @@ func (c *card) Headline() string {
 			libraries[r.Package] = append(libraries[r.Package], r)
 		}
 	}
-	var found, missed int
+	var found, gone, missed int
 	for _, rows := range libraries {
 		switch {
 		case slices.ContainsFunc(rows, func(r *row) bool { return len(r.Found()) > 0 }):
 			found++
+			if !slices.ContainsFunc(rows, func(r *row) bool { return slices.ContainsFunc(r.Found(), bug.Current) }) {
+				gone++
+			}
 		case slices.ContainsFunc(rows, func(r *row) bool { return slices.ContainsFunc(r.Missed(), bug.Counts) }):
 			missed++
 		}
 	}
 	text := fmt.Sprintf("The probes found a confirmed bug in %d of %d published lock libraries", found, len(libraries))
+	if gone > 0 {
+		text += fmt.Sprintf(" (%d since fixed)", gone)
+	}
 	if missed > 0 {
 		text += fmt.Sprintf(", and missed a known one in %d more", missed)
 	}
@@ -238,7 +244,7 @@ func (r *row) Outcomes() (all []outcome) {
 	if r.overlaps() > 0 {
 		all = append(all, outcome{"In a benchmark", "two holders"})
 	}
-	if len(all) == 0 && !r.Passed() {
+	if r.Probe.Verdict == "unknown" || len(all) == 0 && !r.Passed() {
 		all = append(all, outcome{"Unknown", r.Probe.whyUnknown()})
 	}
 	return all
@@ -307,6 +313,14 @@ func (r *row) Verdict() string {
 		parts = append(parts, cmp.Or(o.Label, "Bug")+": "+o.Text)
 	}
 	return cmp.Or(strings.Join(parts, "; "), "no violation")
+}
+
+// ReportLabel returns the text of the link to b's report.
+func (b bug) ReportLabel() string {
+	if b.Withdrawn {
+		return "Our report is withdrawn"
+	}
+	return "A report to file"
 }
 
 // Title returns the status as the start of a sentence.

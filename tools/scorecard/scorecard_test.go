@@ -65,8 +65,11 @@ func TestBugsHaveEvidence(t *testing.T) {
 			if b.Status != undocumented && b.Source == "" {
 				t.Errorf("%s: %q is %s, but has no source", l.ID, b.Title, b.Status)
 			}
-			if _, err := os.ReadFile(filepath.Join(root, "results", "bug-reports", b.Report)); err != nil {
+			report, err := os.ReadFile(filepath.Join(root, "results", "bug-reports", b.Report))
+			if err != nil {
 				t.Errorf("%s: %q has no report: %v", l.ID, b.Title, err)
+			} else if strings.Contains(string(report), "**Withdrawn.**") != b.Withdrawn {
+				t.Errorf("%s: the row and %s disagree about whether the report is withdrawn", l.ID, b.Report)
 			}
 		}
 	}
@@ -116,6 +119,7 @@ func TestVerdict(t *testing.T) {
 		"Bug: X":               {Probe: violation, Bugs: both, Reproduced: seen},
 		"Bug: X; No script: B": {Probe: violation, Bugs: bugOf(reported, "a"), Reproduced: seen},
 		"Documented: X":        {Probe: violation, Bugs: bugOf(documented, "a", "b"), Reproduced: seen},
+		"Missed by the probes: X; Unknown: stalls":                           {Probe: &probeResult{Verdict: "unknown", Message: "stalls"}, Bugs: both, Reproduced: seen},
 		"Unknown: 3 of 9 probes did not pass, but no violation is confirmed": {Probe: undecided},
 	} {
 		if got := r.Verdict(); got != want || r.Passed() != (want == "no violation") {
@@ -174,12 +178,15 @@ func TestHeadline(t *testing.T) {
 	}
 	application := withBug("application", reported, "a")
 	application.Application = true
+	withdrawn := withBug("withdrawn", reported, "a")
+	withdrawn.Bugs[0].Withdrawn = true
 	c := card{Rows: []*row{
+		withdrawn, withBug("fixed", fixed, "a"), withBug("twice", fixed, "a"),
 		withBug("twice", reported, "a"), withBug("twice", undocumented, "a"), withBug("twice", undocumented, "other"),
 		withBug("documented", documented, "a"), withBug("missed", reported, "other"),
 		{Package: "passed", Probe: &probeResult{Verdict: "ok"}}, application,
 	}}
-	const want = "The probes found a confirmed bug in 1 of 4 published lock libraries, and missed a known one in 1 more."
+	const want = "The probes found a confirmed bug in 3 of 6 published lock libraries (2 since fixed), and missed a known one in 1 more."
 	if got := c.Headline(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -20,6 +20,7 @@
       source: https://github.com/redisson/redisson/issues/7272
       note: Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714. The script does not show it with 4.9.0.
       report: redisson-interrupted-lock.md
+      withdrawn: true
     - title: One silent connection stalls the renewal of the client's other locks
       findings: [retry/any/lease-lost]
       cause: >-
@@ -50,6 +51,7 @@
       source: https://github.com/redisson/redisson/issues/7272
       note: Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714. The script does not show it with 4.9.0.
       report: redisson-interrupted-lock.md
+      withdrawn: true
     - title: Releasing a read lock stops the renewal of the write lock
       findings: [A.acquire+A.read-in-write+A.leave/no-fault/lease-lost, A.acquire+A.read-in-write+A.leave/no-fault/two-holders]
       cause: >-
@@ -61,6 +63,7 @@
         Not in the manual's section on the lock, or the issues that a search for its watchdog found. Issue 4217 was the
         reverse case, in a downgrade. The script does not show it with 4.9.0.
       report: redisson-write-then-read.md
+      withdrawn: true
 
 - id: dynamodb-lock-client
   title: Amazon DynamoDB Lock Client
