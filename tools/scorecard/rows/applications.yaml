@@ -32,6 +32,15 @@
         Not in the same places. It takes a pause that is longer than the lease. It follows client-go, which warns that
         it does not guarantee a single leader; this package has no such warning.
       report: kubernetes-python-paused-leader.md
+    - title: A standby whose wall clock steps forward takes a valid Lease
+      findings: [leader/clock/late-work]
+      cause: >-
+        `try_acquire_or_renew` measures with `time.time()` for how long it has seen the same record. If the clock steps
+        forward by more than the lease, and the leader does not renew between two reads, the lease seems to have ended.
+      script: clock_step.py
+      status: undocumented
+      note: Not in the package's README, or the issues that a search for clocks found.
+      report: kubernetes-python-clock-step.md
 
 - id: etcdctl
   title: etcdctl lock
@@ -65,6 +74,7 @@
         That pull request added the check in 2019, but 3.4.16, the newest release on conda-forge, does not have it. The
         script does not show the bug with etcdctl 3.7.5.
       report: etcdctl-expired-waiter.md
+      withdrawn: true
     - title: The command runs on if etcdctl alone is killed
       findings: [leader/orphaned/late-work]
       cause: >-

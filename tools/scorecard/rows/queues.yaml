@@ -69,8 +69,7 @@
       status: undocumented
       note: >-
         Issues 8030 and 8091 have the same symptom after a reconnection; we could not tell whether the cause is the
-        same. Celery's guide to Redis does not mention it. The probe with an outage of the server also reported a lost
-        task, which this script does not show, and whose cause we have not established.
+        same. Celery's guide to Redis does not mention it.
       report: celery-failed-ack.md
     - title: A fault while a task is fetched loses the task, despite acks_late
       findings: [task/interrupted/task-lost, task/crashed/task-lost]
@@ -83,6 +82,7 @@
       note: >-
         That issue describes the loss of a reply to `BRPOP` during a shutdown, and kombu's pull request 1733 addresses
         only that case. Celery's guide to tasks says that a message stays in the queue until it has been acknowledged.
+        A partition and an outage of the server also lost a task each. They are grouped with this bug, but the script does not show them.
       report: celery-lost-claim.md
     - title: Clock skew between workers repeats tasks
       findings: [task/clock/ran-twice]
