@@ -1,7 +1,6 @@
 package lock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -212,13 +211,14 @@ func (a *call) failure(ctx context.Context, err error) error {
 func (a *call) reason(ctx context.Context, err error) (atLimit bool, _ error) {
 	timeIsUp := errors.Is(context.Cause(ctx), errOutOfTime)
 	storeAnswers := a.repeater.failure.Load() == nil
+	abandoned, wasAbandoned := errors.AsType[*abandonedError](err)
 	switch {
 	case errors.Is(err, ErrRefused):
 		return false, err
 	case errors.Is(err, ErrHeld):
 		return true, err
-	case errors.Is(err, errAbandoned):
-		return true, cmp.Or(a.waitsFor.Load(), a.obstacle)
+	case wasAbandoned:
+		return true, abandoned.obstacle
 	case timeIsUp && storeAnswers && a.obstacle != nil:
 		return true, a.obstacle
 	case timeIsUp && storeAnswers:

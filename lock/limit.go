@@ -32,12 +32,15 @@ func (a *call) checkWait(held *HeldError) error {
 	return a.checkLeases()
 }
 
-var errAbandoned = errors.New("the wait has outlasted the deadline")
+// An abandonedError ends the requests of a call that was still waiting for an obstacle at its deadline.
+type abandonedError struct{ obstacle *HeldError }
 
-// untilDeadline returns a context for waiting with a key that keeps others from the lock. It ends with errAbandoned if
-// the call has not seen its obstacle go by an instant after the deadline. The key can then be given back without
-// waiting for the requests in flight. If one of those has had to be repeated, the call waits for it all the same,
-// so that its error can say whether the store is unreachable.
+func (*abandonedError) Error() string { return "the wait has outlasted the deadline" }
+
+// untilDeadline returns a context for waiting with a key that keeps others from the lock. It ends with an
+// *abandonedError if the call has not seen its obstacle go by an instant after the deadline. The key can then be
+// given back without waiting for the requests in flight. If one of those has had to be repeated, the call waits for
+// it all the same, so that its error can say whether the store is unreachable.
 func (a *call) untilDeadline(ctx context.Context) (_ context.Context, stop func()) {
 	if a.o.waitLimit == never || a.rt.Now() >= a.deadline {
 		return ctx, func() {}
@@ -46,8 +49,8 @@ func (a *call) untilDeadline(ctx context.Context) (_ context.Context, stop func(
 	ctx, cancel := context.WithCancelCause(ctx)
 	join := a.rt.Go(func() {
 		late := a.rt.Sleep(ctx, a.deadline+a.cfg.instant()-a.rt.Now()) == nil
-		if late && a.waitsFor.Load() != nil && a.repeater.failure.Load() == nil {
-			cancel(errAbandoned)
+		if held := a.waitsFor.Load(); late && held != nil && a.repeater.failure.Load() == nil {
+			cancel(&abandonedError{held})
 		}
 	})
 	return ctx, func() {
