@@ -132,11 +132,14 @@ func TestAcquireRetriesUnavailableStore(t *testing.T) {
 		if n := len(a.store.takeCalls()); n < 40 || n > 120 {
 			t.Errorf("%d requests in a minute, want about one each PollEvery", n)
 		}
-		began := fakeNow()
-		if _, err := a.TryAcquire(t.Context(), "k"); err == nil || errors.Is(err, lock.ErrHeld) {
-			t.Error(err)
+		// The calls of a client take turns to repeat their requests, so a try beside the waiter may take longer.
+		for c, limit := range map[*lock.Client]time.Duration{newClient(t, a.store, config("b")): time.Second, a.Client: ttl / 2} {
+			began := fakeNow()
+			if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrUnreachable) || errors.Is(err, lock.ErrHeld) {
+				t.Error(err)
+			}
+			wantNear(t, "a try gave up after", fakeNow()-began, 0, limit)
 		}
-		wantNear(t, "a try gave up after", fakeNow()-began, 0, time.Second)
 		a.store.set(nil)
 		pending.wait(t)
 		if pending.err != nil {
