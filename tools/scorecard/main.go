@@ -6,6 +6,7 @@
 //	go run ./tools/scorecard redis-py kazoo   these rows again; the others are kept
 //	go run ./tools/scorecard -steps confirm   only this step
 //	go run ./tools/scorecard -steps ''        measure nothing, and write the pages again
+//	go run ./tools/scorecard -quick kazoo     check that the probes still show this row's bugs; save nothing
 //
 // Each step is saved when it ends, so an interrupted run can be resumed. To measure everything again, which
 // takes about three hours on two idle cores without the queues, first remove results/scorecard/.
@@ -38,8 +39,8 @@
 //	go run ./tools/scorecard -real-bugs R1 R5
 //	go run ./tools/scorecard -real-bugs -out results/real-bugs.md
 //
-// The exit status is 1 if a violation has no script, or if a reported bug is not found in its broken
-// version or is found in the fixed one. It is 3 if something could not be run.
+// The exit status is 1 if a violation has no script, if -quick no longer finds a row's bug, or if a reported bug
+// is not found in its broken version or is found in the fixed one. It is 3 if something could not be run.
 //
 // Begin reading at runRows. measure.go has the steps, and pages.go writes the results.
 package main
@@ -63,13 +64,17 @@ func main() {
 	steps := flag.String("steps", strings.Join(allSteps, ","), "the `steps` to run for each row")
 	realBugs := flag.Bool("real-bugs", false, "probe the reported bugs, and not the rows")
 	out := flag.String("out", "", "the `file` to which -real-bugs also writes its page")
-	quick := flag.Bool("quick", false, "with -real-bugs, run only the probes that show each bug")
+	quick := flag.Bool("quick", false, "run only the probes that show each bug")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	w, err := openWorkspace(ctx)
-	if err == nil && *realBugs {
+	switch {
+	case err != nil:
+	case *realBugs:
 		err = w.runCases(ctx, flag.Args(), *out, *quick)
-	} else if err == nil {
+	case *quick:
+		err = w.recheckRows(ctx, flag.Args())
+	default:
 		err = w.runRows(ctx, flag.Args(), strings.FieldsFunc(*steps, func(r rune) bool { return r == ',' }))
 	}
 	stop()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"html"
 	"os"
 	"path/filepath"
@@ -165,6 +166,37 @@ func TestBugIsShownByItsOwnProbe(t *testing.T) {
 	} {
 		if got := r.ShownBy(bug{Findings: []string{kind}}); got != want {
 			t.Errorf("%s: got %q, want %q", kind, got, want)
+		}
+	}
+}
+
+func TestRecheckNeedsEachBugAsViolation(t *testing.T) {
+	saved := row{
+		Probe: &probeResult{Findings: []finding{
+			{ID: "a:1", Probe: "hold/0/pause"}, {ID: "b:1", Probe: "burst"}, {ID: "c", Probe: "threads", Warning: true},
+		}},
+		Bugs: []bug{
+			{Findings: []string{"a"}, Script: "s", Report: "a.md"},
+			{Findings: []string{"b"}, Script: "s", Report: "b.md"},
+			{Findings: []string{"c"}, Script: "s", Report: "missed.md"},
+		},
+		Reproduced: map[string]string{"s": "stuck"},
+	}
+	if diff := cmp.Diff([]string{"burst", "hold/0/pause"}, saved.probesOfBugs()); diff != "" {
+		t.Errorf("probes (-want +got):\n%s", diff)
+	}
+	for _, c := range []struct {
+		now  []finding
+		want []string
+	}{
+		{[]finding{{ID: "a:2"}, {ID: "b:2"}}, nil},
+		{[]finding{{ID: "a:2", Also: []string{"b:2"}}}, nil},
+		{[]finding{{ID: "a:2"}, {ID: "b:2", Limitation: true}}, []string{"b.md"}},
+		{[]finding{{ID: "a:2", Unconfirmed: true}}, []string{"a.md", "b.md"}},
+	} {
+		got := regexp.MustCompile(`\w+\.md`).FindAllString(fmt.Sprint(saved.stillShows(&probeResult{Findings: c.now})), -1)
+		if diff := cmp.Diff(c.want, got); diff != "" {
+			t.Errorf("%v: reports no longer shown (-want +got):\n%s", c.now, diff)
 		}
 	}
 }
