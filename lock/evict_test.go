@@ -43,18 +43,21 @@ func wantHeldBy(t *testing.T, err error, owner string) {
 
 // A writer's evictions keep conflicting, as they did when every contender evicted. At its wait limit it
 // must still have the time to give the record back, and must name the reader that holds the lock. Random
-// runs found both: the writer was out of time in its first evictions, or in later ones.
+// runs found both: the writer was out of time in its first evictions, or in later ones. In a short list, a
+// writer without time sees the reader before it takes the record.
 func TestWaitLimitNamesReaderAlthoughEvictionsConflict(t *testing.T) {
-	for _, limit := range []time.Duration{0, 200 * ms, ttl / 3} {
-		run(t, limit.String(), func(t *testing.T) {
-			s := newLink(memory.New(), allCaps["watch and current"], 125*ms)
-			readAmongDeparted(t, s.Store, 3)
-			_, err := newClient(t, contestedKey{s, readerKey("p1")}, config("writer")).Acquire(t.Context(), "k", lock.WithWaitLimit(limit))
-			wantHeldBy(t, err, "reader")
-			if got := stored(s.Store, "k"); strings.Contains(got, "holder") {
-				t.Errorf("the record is %s", got)
-			}
-		})
+	for _, departed := range []int{3, 20} {
+		for _, limit := range []time.Duration{0, 200 * ms, ttl / 3} {
+			run(t, fmt.Sprint(departed, "/", limit), func(t *testing.T) {
+				s := newLink(memory.New(), allCaps["watch and current"], 125*ms)
+				readAmongDeparted(t, s.Store, departed)
+				_, err := newClient(t, contestedKey{s, readerKey("p1")}, config("writer")).Acquire(t.Context(), "k", lock.WithWaitLimit(limit))
+				wantHeldBy(t, err, "reader")
+				if got := stored(s.Store, "k"); strings.Contains(got, "holder") {
+					t.Errorf("the record is %s", got)
+				}
+			})
+		}
 	}
 }
 
