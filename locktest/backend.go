@@ -2,6 +2,8 @@ package locktest
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -30,15 +32,16 @@ import (
 // called again. The context ends when open returns, so the store must not keep it. If the store has a method Close,
 // the test calls it.
 //
-// There are four subtests, of which the first that fails ends the test:
+// There are five subtests, of which the first that fails ends the test:
 //
 //   - "contract" runs the cases of package backendtest, which also break connections and look for stale reads.
 //     A failure quotes the sentence of the contract that was broken.
 //   - "probe" runs package lock on the store, and tries each fault at each request that the store sends to its server.
 //   - "none" and "all" are random runs of that lock, without faults and with them.
+//   - "expiry" checks that a key has not vanished while it was idle during those three.
 //
 // They take a few minutes, and print their progress. With -v they also say what was not tested.
-// The options apply to the last three, as in [Run].
+// The options apply to "probe", "none" and "all", as in [Run].
 //
 // For a store without a network, such as one in files, pass an empty address. Its own requests then get no faults,
 // and there are no probes.
@@ -62,8 +65,39 @@ func Backend(t *testing.T, address string, open func(ctx context.Context, addres
 		t.Fatal("locktest: Backend has its own server, and takes neither On nor OnServer")
 	}
 	c.announce(t, "testing the contract")
-	if t.Run("contract", func(t *testing.T) { testContract(t, address, open) }) {
-		c.run(t, tested)
+	if !t.Run("contract", func(t *testing.T) { testContract(t, address, open) }) {
+		return
+	}
+	testExpiry := leaveKey(t, address, open)
+	c.run(t, tested)
+	if !t.Failed() {
+		t.Run("expiry", testExpiry)
+	}
+}
+
+// leaveKey creates a key, and returns a test that the key still exists. The cases of the contract are over too
+// soon to see a key expire, and the lock keeps writing its own.
+func leaveKey(t *testing.T, address string, open reference.Opener) (test func(*testing.T)) {
+	t.Helper()
+	key, created := "locktest/idle/"+rand.Text(), time.Now()
+	ctx, cancel := context.WithTimeout(t.Context(), reference.OpenTimeout)
+	defer cancel()
+	if _, err := openStore(t, open, address).CompareAndSwap(ctx, key, "", []byte("idle")); err != nil {
+		t.Fatalf("create a key: %v", err)
+	}
+	return func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), reference.OpenTimeout)
+		defer cancel()
+		_, err := openStore(t, open, address).Get(ctx, key) // the server may have closed an idle connection
+		switch age := time.Since(created).Round(time.Second); {
+		case errors.Is(err, lock.ErrNotFound):
+			t.Error("\n" + wrapLines(fmt.Sprintf("a key that nobody deleted was gone after %v\n"+
+				`The contract (lock/store.go) says: "Only Delete may remove a key, so the store must not expire or evict any."`, age)))
+		case err != nil:
+			t.Errorf("get: %v", err)
+		default:
+			t.Logf("an idle key was kept for %v; a later expiry was not tested", age)
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -124,6 +125,9 @@ func (s httpStore) CompareAndSwap(ctx context.Context, key string, old lock.Revi
 			return current.Revision, nil
 		}
 	}
+	if s.bug == "expires its keys" && err == nil {
+		err = s.Delete(ctx, key, r.Revision)
+	}
 	return r.Revision, err
 }
 
@@ -148,6 +152,20 @@ func TestBackendQuotesTheContract(t *testing.T) {
 	for line := range strings.Lines(out) {
 		if len(line) > 80+len("\n") {
 			t.Errorf("the line is too long: %s", line)
+		}
+	}
+}
+
+func TestBackendNoticesExpiry(t *testing.T) {
+	out := child(t, "store: expires its keys", "-test.skip=/^(contract|probe|none|all)$")
+	source, err := os.ReadFile("../lock/store.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const sentence = "Only Delete may remove a key, so the store must not expire or evict any."
+	for _, text := range []string{out, string(source)} {
+		if !strings.Contains(strings.Join(strings.Fields(text), " "), sentence) {
+			t.Errorf("want %q in:\n%s", sentence, text)
 		}
 	}
 }
