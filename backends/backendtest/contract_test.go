@@ -1,14 +1,21 @@
 package backendtest_test
 
 import (
+	"context"
+	"errors"
 	"go/ast"
 	"go/constant"
 	"go/parser"
 	"go/token"
 	"go/types"
 	"os"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/backends/backendtest"
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
 )
 
 func TestQuotationsAreExact(t *testing.T) {
@@ -43,4 +50,17 @@ func wantQuote(t *testing.T, err error, words string) {
 		t.Fatalf("want a quotation with %q, got: %v", words, err)
 	}
 	t.Log(err)
+}
+
+// failingReads cannot be read, as if a connection had kept the reply to an earlier request.
+type failingReads struct{ *memory.Store }
+
+func (failingReads) Get(context.Context, string) (lock.Record, error) {
+	return lock.Record{}, errors.New("unexpected reply")
+}
+
+func TestFailedReadIsNotBlamedOnTheSubjectOfTheCase(t *testing.T) {
+	cases := backendtest.Cases()
+	c := cases[slices.IndexFunc(cases, func(c backendtest.Case) bool { return c.Name == "cancel-during-write" })]
+	wantQuote(t, c.Run(t.Context(), failingReads{memory.New()}, backendtest.Options{}), "Get returns the current version")
 }

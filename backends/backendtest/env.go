@@ -229,6 +229,9 @@ func (e *env) delete(current version) {
 // get reads key, which must exist, through handle i.
 func (e *env) get(i int, key string) lock.Record {
 	record, err := e.handle(i).Get(e.ctx, key)
+	if !errors.Is(err, lock.ErrNotFound) { // only that says something about what the case tests
+		e = e.under(getIsCurrent)
+	}
 	e.must(err, "get")
 	return record
 }
