@@ -3,6 +3,7 @@ package explore
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -24,6 +25,7 @@ func testEngine() *engine {
 func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor.Result {
 	p.Profile = e.Profile
 	r := &executor.Result{Scenario: e.scenarioOf(p), Outcome: &executor.Outcome{Status: executor.ProbeOK}}
+	r.Outcome.CallsBegan = make([]time.Duration, len(p.Calls())) // before any symptom
 	r.Verdict.Symptoms = symptoms
 	r.Verdict.Properties = []verdict.Property{{Name: verdict.Termination, Class: verdict.Liveness}}
 	for _, f := range []fault.Fault{p.Fault, p.Second.Fault} {
@@ -152,6 +154,30 @@ func TestLossIsNamedAfterWhatPrecededIt(t *testing.T) {
 		r.Outcome.Steps, r.History = []executor.StepSpan{{Step: step, From: 2}}, history.Events{{Op: history.OpRelease, At: 1}, {Op: history.OpRelease, At: 6}}
 		if got := namerOf(r).Name(r, s).Kind(); got != want {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+// A bug that shows only by chance may show in a script that goes on, and not in the shorter one.
+func TestTitleBlamesNoLaterCall(t *testing.T) {
+	plain := script.Probe{Script: "A.acquire+pass+A.crash"}
+	continued := script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.Partition}, Then: "pass+A.crash"}
+	for _, c := range []struct {
+		probe script.Probe
+		began []time.Duration
+		want  string
+	}{
+		{plain, []time.Duration{0, 1, 4}, "A crash gives two holders"},
+		{plain, []time.Duration{0, 1, 6}, "Two holders, without any fault"},
+		{plain, []time.Duration{0, 1}, "Two holders, without any fault"},
+		{continued, []time.Duration{1, 4}, "A crash after a partition gives two holders"},
+		{continued, []time.Duration{1, 6}, "A call after a partition gives two holders"},
+		{continued, []time.Duration{6, 7}, "A partition gives two holders"},
+	} {
+		r := testEngine().resultOf(c.probe, verdict.Symptom{Kind: verdict.TwoHolders, At: 5})
+		r.Outcome.CallsBegan = c.began
+		if got := Findings(r)[0].Title; got != c.want {
+			t.Errorf("%s with calls at %v: got %q, want %q", c.probe.Name(), c.began, got, c.want)
 		}
 	}
 }

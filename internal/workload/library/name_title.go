@@ -5,6 +5,7 @@ package library
 import (
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -20,12 +21,24 @@ func (w Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	if r.Params.Contract.Lease == history.Permanent && s.Kind == verdict.ShortLease {
 		return "The lease is declared permanent, but it expires"
 	}
-	return titleOf(w.Name(r, s), *r.Scenario.Probe)
+	return titleOf(w.Name(r, s), *r.Scenario.Probe, callsBefore(r, s.At))
 }
 
-// titleOf returns the title of a finding, given its mechanism m and the simplest probe p that shows
-// it. Most titles are a cause and its effect, as in "A canceled wait leaves the lock stuck".
-func titleOf(m workload.Mechanism, p script.Probe) string {
+// callsBefore returns the calls of the last sequence of r that had begun at the given time. Only those can
+// have caused a symptom. A bug that shows by chance may have shown in no script that ends with them.
+func callsBefore(r *executor.Result, at time.Duration) script.Sequence {
+	calls := r.Scenario.Probe.Continuation()
+	if len(calls) == 0 {
+		calls = r.Scenario.Probe.Calls()
+	}
+	begun := filter(r.Outcome.CallsBegan, func(began time.Duration) bool { return began <= at })
+	return calls[:min(len(begun), len(calls))]
+}
+
+// titleOf returns the title of a finding, given its mechanism m, the simplest probe p that shows it, and
+// the result of callsBefore. Most titles are a cause and its effect, as in "A canceled wait leaves the lock
+// stuck".
+func titleOf(m workload.Mechanism, p script.Probe, calls script.Sequence) string {
 	words := m.Symptom.Describe()
 	cause := p.Fault.Effect.Noun()
 	switch {
@@ -38,11 +51,13 @@ func titleOf(m workload.Mechanism, p script.Probe) string {
 	case m.Trigger == workload.AnyFault:
 		return words.Title
 	case m.Trigger == workload.NoFault:
-		cause = cmp.Or(p.FindScript().Title, causeIn(p.Calls()))
+		cause = cmp.Or(p.FindScript().Title, causeIn(calls))
 	case m.Trigger == workload.AfterFault && p.Reaction == script.Retries:
 		cause = "a retry after " + cause
+	case m.Trigger == workload.AfterFault && len(calls) == 0:
+		// The fault alone has done it.
 	case m.Trigger == workload.AfterFault:
-		cause = cmp.Or(causeIn(p.Continuation()), "a call") + " after " + cause
+		cause = cmp.Or(causeIn(calls), "a call") + " after " + cause
 	case m.Call == secondCall:
 		cause = p.Second.Fault.Effect.Noun() + " after " + cause
 	case m.Trigger == workload.CanceledCall, m.Trigger == workload.LateCall && p.Fault.Effect == fault.DelayRequest:

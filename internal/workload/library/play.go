@@ -149,6 +149,7 @@ func (p *probeRunner) result(stuck bool) *executor.Result {
 	r.Params.Profile = &p.scenario.Probe.Profile
 	r.Params.Strict = p.probe.Strict
 	r.Outcome.Steps = p.steps
+	r.Outcome.CallsBegan = p.callsBegan
 	r.Outcome.Situation = p.situation
 	// Reading the state of an acquire may call into the subject, so skip that if the subject hangs.
 	if own := p.of[victim]; len(own) > 0 && !stuck {

@@ -62,6 +62,8 @@ type probeRunner struct {
 
 	// steps has the steps that have begun so far, in order.
 	steps []executor.StepSpan
+	// callsBegan is the value of executor.Outcome.CallsBegan so far.
+	callsBegan []time.Duration
 	// situation is the state in which the first fault left the clients, or nil; see noteSituation.
 	situation *script.Situation
 	// err has the errors that ended the probe, such as a fault that could not be injected.
