@@ -30,9 +30,9 @@ type Profile struct {
 	Session bool `json:"session,omitempty"`
 	// Permanent reports that the lock is taken never to expire. Lease and Takeover are then the ttl.
 	Permanent bool `json:"permanent,omitempty"`
-	// Outlasted is set only for a library whose lock is Permanent. It is how long the lock was seen
-	// to stay taken after its holder had crashed. It is 0 if that was not tested, or if another
-	// client did get the lock.
+	// Outlasted is how long the lock of a library was seen to stay taken after its holder had crashed.
+	// Takeover is then only assumed. Outlasted is 0 if that was not tested, or if another client did
+	// get the lock.
 	Outlasted Duration `json:"outlasted,omitzero"`
 	// SharedByThreads reports that the lock belongs to a client, and does not exclude its threads.
 	SharedByThreads bool `json:"shared_by_threads,omitempty"`

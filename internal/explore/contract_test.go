@@ -58,6 +58,22 @@ func TestLockThatNeverExpiresMustDeclareIt(t *testing.T) {
 	}
 }
 
+// The library gives the server a far longer expiry than it tells its caller.
+func TestFixedLeaseThatOutlastsACrashIsNotTakenForRenewed(t *testing.T) {
+	subject := toy{}.subject()
+	subject.BucketTTL = false
+	s := run(t, subject, watchable, only(script.Hold))
+	violation(t, s, script.Crashed, verdict.Stuck)
+	if s.Profile.Renewed || s.Profile.Outlasted == 0 {
+		t.Errorf("the profile is %+v", s.Profile)
+	}
+	for _, f := range s.Findings {
+		if f.Symptom.Kind != verdict.Stuck {
+			t.Errorf("the lock is only stuck, but there is the finding %q", f.Title)
+		}
+	}
+}
+
 func TestPermanentLeaseIsALimitation(t *testing.T) {
 	promised := neverExpiring(toy{}, "")
 	promised.Promises = func(subject.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }

@@ -522,6 +522,16 @@ func TestErrorThatAccompaniesAFindingIsQuoted(t *testing.T) {
 	}
 }
 
+// The probes assume a time for a takeover that never came.
+func TestAssumedTakeoverIsNotShownAsMeasured(t *testing.T) {
+	s := probeSummary()
+	s.Profile.Outlasted = scenario.Duration(13 * time.Second)
+	text := terminalText(t, TerminalOptions{}, Section{Probes: s})
+	if strings.Contains(text, "takeover 1.06s") || !strings.Contains(text, "nobody took over within 13s of a crash") {
+		t.Error(text)
+	}
+}
+
 func TestRunWithoutProbesKnowsTheDeclaredLease(t *testing.T) {
 	s := probeSummary()
 	s.Probes = nil

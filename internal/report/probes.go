@@ -250,7 +250,11 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 		t.add("lock", cmp.Or(when(pattern != "", "the requests that match "+pattern), "all requests but work"))
 		return t
 	}
-	if takeover != "" && m.Takeover > 2*ttl {
+	switch {
+	case m.Permanent:
+	case m.Outlasted > 0:
+		takeover = "nobody took over within " + show(m.Outlasted) + " of a crash"
+	case m.Takeover > 2*ttl:
 		takeover += ", more than twice the ttl, so the time limits count from that"
 	}
 	polls := cmp.Or(when(m.PollEvery > 0, "poll every "+show(m.PollEvery)), "send no repeated requests")

@@ -201,6 +201,7 @@ func (e *planner) measureExpiry(once *executor.Result, expiries []*executor.Resu
 	// below.
 	if m.Takeover == 0 && kind != history.Permanent && expires {
 		m.Takeover = max(ttl, m.Lease)
+		m.Outlasted = scenario.Duration(outlasted)
 	}
 	if m.Takeover == 0 {
 		// The lock is declared permanent, or a crashed holder's lock was not freed in time. Treat the
@@ -334,7 +335,9 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	_, next, ok := succession(r.History)
 	hold, _ := findStep(r, script.StepHold)
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Background })
-	kept := !ok || time.Duration(next.At) > hold.To
+	// A lease that is declared fixed and has outlasted even its holder's crash is stuck, and not renewed.
+	stuck := e.contract().Lease == history.Fixed && m.Outlasted > 0
+	kept := !stuck && (!ok || time.Duration(next.At) > hold.To)
 	// The lease counts as renewed if it is declared so, if the lock reported renewals, or if nobody
 	// took the lock over during the hold. In the last case, the lock may have sent no renewal at all.
 	// That makes no difference to the scripts: they only need to know that a held lease does not
