@@ -420,7 +420,7 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 			err = t.playRound(set.ttl, "final trial, round", round, n, func() error {
 				return r.finalRound(set, round, lengths, &t.lastRound)
 			})
-			refutation = set.refutation(length)
+			refutation = set.refutation(length, t.Needs)
 		}
 		return err
 	})
@@ -429,11 +429,16 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 
 // refutation describes the figure of s that the final trial has contradicted, or returns "" if
 // there is none. The argument length is the duration of the outages in the final trial.
-func (s *setting) refutation(length time.Duration) string {
+func (s *setting) refutation(length time.Duration, n result.Needs) string {
 	lost := s.outagesWhere(func(x *search) bool { return s.survivableOutage > 0 && x.failed == length })
 	switch {
 	case len(lost) > 0:
-		return fmt.Sprintf("a holder did not survive an outage (%s) of %s", lost[0], duration(s.survivableOutage))
+		text := fmt.Sprintf("a holder did not survive an outage (%s) of %s", lost[0], duration(s.survivableOutage))
+		if n.Survive > 0 && n.Survive < s.survivableOutage {
+			text += fmt.Sprintf(". Another had survived a longer one, so the outcome varies, as it does with random retries or a busy host. "+
+				"The trial does not show whether %s is too long", n.Survive)
+		}
+		return text
 	case s.slowest() < 0 || s.slowest() > s.failover:
 		return "a failover took over " + duration(s.failover)
 	}

@@ -154,7 +154,9 @@ func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
 	target := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[rounds == 3] })
 	target.Progress = func(step bench.Step) { rounds += strings.Count(step.Text, "final trial") }
 	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
-	wantText(t, must(t)(bench.Tune(t.Context(), c)).Answer, "No advice")
+	answer := must(t)(bench.Tune(t.Context(), c)).Answer
+	wantText(t, answer, "No advice")
+	wantText(t, answer, "does not show whether 5s is too long")
 }
 
 func TestTuneNamesTheSettingsOfAUse(t *testing.T) {
