@@ -21,7 +21,8 @@ func (w *workspace) recheckRows(ctx context.Context, ids []string) error {
 	var problems []error
 	for _, l := range selected {
 		saved := card.row(l.ID)
-		if l.Only = saved.probesOfBugs(); len(l.Only) == 0 {
+		l.Only = saved.probesOfBugs()
+		if len(l.Only) == 0 {
 			continue
 		}
 		p, err := w.probe(ctx, l)
