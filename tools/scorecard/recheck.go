@@ -44,6 +44,11 @@ func (r *row) probesOfBugs() (names []string) {
 	for _, b := range r.Confirmed() {
 		for _, f := range r.Violations(b) {
 			names = append(names, f.Probe)
+			for _, id := range f.Also { // the bug may be that of a failure which was grouped with f
+				if b.shows(kindOf(id)) && probeIn(id) != "" {
+					names = append(names, probeIn(id))
+				}
+			}
 		}
 	}
 	slices.Sort(names)

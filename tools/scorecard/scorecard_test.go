@@ -173,7 +173,9 @@ func TestBugIsShownByItsOwnProbe(t *testing.T) {
 func TestRecheckNeedsEachBugAsViolation(t *testing.T) {
 	saved := row{
 		Probe: &probeResult{Findings: []finding{
-			{ID: "a:1", Probe: "hold/0/pause"}, {ID: "b:1", Probe: "burst"}, {ID: "c", Probe: "threads", Warning: true},
+			{ID: "a:1", Probe: "hold/0/pause"},
+			{ID: "d:1", Probe: "burst", Also: []string{"b:try/4/pause", "e:try/5/pause"}},
+			{ID: "c", Probe: "threads", Warning: true},
 		}},
 		Bugs: []bug{
 			{Findings: []string{"a"}, Script: "s", Report: "a.md"},
@@ -182,7 +184,7 @@ func TestRecheckNeedsEachBugAsViolation(t *testing.T) {
 		},
 		Reproduced: map[string]string{"s": "stuck"},
 	}
-	if diff := cmp.Diff([]string{"burst", "hold/0/pause"}, saved.probesOfBugs()); diff != "" {
+	if diff := cmp.Diff([]string{"burst", "hold/0/pause", "try/4/pause"}, saved.probesOfBugs()); diff != "" {
 		t.Errorf("probes (-want +got):\n%s", diff)
 	}
 	for _, c := range []struct {
