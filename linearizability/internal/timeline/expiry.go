@@ -188,8 +188,10 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 			reach.To += p.Expiry
 		} else {
 			// Without a session, each lease has its full length from its own start. So it lasts for
-			// ShortestLease even if it is never renewed.
-			expiry = max(expiry, start+p.timingOf(h.Client).ShortestLease)
+			// ShortestLease even if it is never renewed. But a waiter may take its lease when it joins a
+			// queue, and renew it there. At the grant, the last renewal may then be an interval old.
+			renewed := max(h.Acquire.From, start-p.Profile.RenewEvery.D())
+			expiry = max(expiry, renewed+p.timingOf(h.Client).ShortestLease)
 		}
 		// An interruption counts only if another hold began during it or soon after it. For example, c0
 		// is paused for longer than the ttl, but nobody takes the lock. c0 resumes and has time to
