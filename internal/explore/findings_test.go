@@ -168,8 +168,8 @@ func TestTitleBlamesNoLaterCall(t *testing.T) {
 		want  string
 	}{
 		{plain, []time.Duration{0, 1, 4}, "A crash gives two holders"},
-		{plain, []time.Duration{0, 1, 6}, "Two holders, without any fault"},
-		{plain, []time.Duration{0, 1}, "Two holders, without any fault"},
+		{plain, []time.Duration{0, 1, 6}, "Two holders"},
+		{plain, []time.Duration{0, 1}, "Two holders"},
 		{continued, []time.Duration{1, 4}, "A crash after a partition gives two holders"},
 		{continued, []time.Duration{1, 6}, "A call after a partition gives two holders"},
 		{continued, []time.Duration{6, 7}, "A partition gives two holders"},

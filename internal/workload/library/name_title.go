@@ -52,6 +52,9 @@ func titleOf(m workload.Mechanism, p script.Probe, calls script.Sequence) string
 		return words.Title
 	case m.Trigger == workload.NoFault:
 		cause = cmp.Or(p.FindScript().Title, causeIn(calls))
+		if cause == "" && causeIn(p.Calls()) != "" {
+			return words.Title // the story may show a later crash, so do not say that there was no fault
+		}
 	case m.Trigger == workload.AfterFault && p.Reaction == script.Retries:
 		cause = "a retry after " + cause
 	case m.Trigger == workload.AfterFault && len(calls) == 0:
