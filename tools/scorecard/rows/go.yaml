@@ -27,7 +27,7 @@
       note: 'Only in general: the package "does not guarantee that only one client is acting as a leader".'
       report: client-go-silent-retake.md
     - title: With ReleaseOnCancel, an old leader clears its successor's Lease
-      findings: [retry/any/two-holders] # a race after the pause, so not every run finds it
+      findings: [A.release/after-fault/two-holders, retry/any/two-holders] # the second is a race after a pause, and is not always found
       cause: >-
         `release` decides by the record that it last observed, and then overwrites the one that it has just read. Any
         candidate, the old leader included, can then acquire the Lease while the successor still leads.
