@@ -130,8 +130,9 @@
       findings: [acquire/interrupted/two-holders]
       cause: >-
         `Campaign.waitForElected` returns when there is no older key, and does not check that its own key still exists.
-        After an outage that outlasts the lease, the campaign emits `elected`. In the probe and the script, `error`
-        followed, so a leader that stops on it overlapped only briefly.
+        After an outage that outlasts the lease, the campaign emits `elected`. In the script, `error`
+        followed, so a leader that stops on it overlaps only briefly. The probe `hand-off/2/partition` shows that overlap
+        as a limitation, because a late reply could explain it too.
       script: expired_candidate.mjs
       status: undocumented
       note: >-
