@@ -87,11 +87,10 @@ const (
 	reported     status = "reported"     // the issue tracker has it
 	fixed        status = "fixed"        // a later release has a fix
 	documented   status = "documented"   // the documentation warns of it, or the caller must ignore a signal of the loss
-	inherited    status = "inherited"    // the defect is in a dependency, which the library uses correctly
 )
 
 // Counts reports whether b counts as a violation by the library.
-func (b bug) Counts() bool { return b.Status != documented && b.Status != inherited }
+func (b bug) Counts() bool { return b.Status != documented }
 
 // Current reports whether b may still be in the latest release.
 func (b bug) Current() bool { return b.Status != fixed && !b.Withdrawn }

@@ -156,7 +156,7 @@ func (*card) Method() []string {
 			"The headline counts each library once, and only for a bug that the probes found. " +
 			"A bug that the probes missed was found in the library's source or issues, or by an earlier run; the libraries were not searched equally for those.",
 		"Documented behavior is not counted, although the probes report it: the authors warn of it, or it takes a caller that goes on after the lock was reported lost. " +
-			"Nor is a defect of a dependency. A finding marked \"No script\" is not counted either; it may have a listed cause or a new one, or be false. " +
+			"A finding marked \"No script\" is not counted either; it may have a listed cause or a new one, or be false. " +
 			"The probes group failures that seem to have one cause, so a group that belongs to a listed bug can hide another.",
 		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
 			"A limitation is harm that follows from what the lock declares and what its API lacks, such as a paused holder that outlives its lease. It may mean two holders. " +
@@ -276,8 +276,6 @@ func (r *row) Label(b bug) string {
 	switch {
 	case b.Status == documented:
 		return "Documented"
-	case b.Status == inherited:
-		return "In a dependency"
 	case len(r.Violations(b)) == 0:
 		return "Missed by the probes"
 	}

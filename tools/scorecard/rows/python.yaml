@@ -68,19 +68,6 @@
         The README names memory storage as the default and offers file storage, but does not mention restarts. A search
         of a copy of GitHub's issues found none of this project.
       report: nats-semaphore-lost-bucket.md
-    - title: Before Python 3.12, a bug in asyncio can make an acquire miss its timeout
-      findings: [lock/any/call-hangs]
-      cause: >-
-        The timeout cancels the acquire once, and `asyncio.wait_for` in nats-py drops a cancellation that comes together
-        with a reply. The acquire then waits until it gets the slot. The script provokes it with short timeouts and a
-        busy event loop.
-      script: lost_timeout.py
-      status: inherited
-      source: https://github.com/python/cpython/issues/86296
-      note: >-
-        The library uses asyncio correctly; the defect is CPython's issue 86296. A search of a copy of GitHub's issues
-        found none of this project.
-      report: nats-semaphore-lost-timeout.md
 
 - id: python-redis-lock
   title: python-redis-lock
