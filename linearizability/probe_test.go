@@ -132,6 +132,10 @@ var probeCases = []struct{ history, want string }{
 		"acquire c2 6001-7000; release c2 7005-7006; reenter! c0 7011-7012; ask c0 7021 NotBefore=7020 TTL=1", "two-holders"},
 	{"renewed; acquire c0 0-1; cut! c0 10-420; acquire c1 2-1000; release c1 1001-1002; acquire c2 5000-5001", "(stale-holder)"},
 	{"renewed; cut! c0 0-300; acquire c0 301-302; acquire c1 303-1400", "two-holders"},
+	// A waiter may have last renewed its lease an interval before the grant. A new or renewed lease has its full length.
+	{"renewed lazy; acquire c0 0-2000; cut! c0 2001-2510; acquire c1 2002-2500", "(stale-holder)"},
+	{"renewed lazy; acquire c0 1999-2000; cut! c0 2001-2510; acquire c1 2002-2500", "two-holders"},
+	{"renewed lazy; acquire c0 0-1; renew! c0 1999-2000; cut! c0 2001-2510; acquire c1 2002-2500", "two-holders"},
 	{"renewed session; cut! c0 0-400; acquire c0 1919-1920; acquire c1 1922-1930", "(stale-holder)"},
 	{"renewed session; cut! c0 0-400; acquire c0 1920-1921; acquire c1 1923-1930", "two-holders"},
 	{"renewed tied; acquire c0 0-1; cut! c0 10-20; acquire c1 2-11", "(stale-holder)"},

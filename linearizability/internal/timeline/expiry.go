@@ -190,7 +190,10 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 			// Without a session, each lease has its full length from its own start. So it lasts for
 			// ShortestLease even if it is never renewed. But a waiter may take its lease when it joins a
 			// queue, and renew it there. At the grant, the last renewal may then be an interval old.
-			renewed := max(h.Acquire.From, start-p.Profile.RenewEvery.D())
+			renewed := start
+			if p.lastRenewal(h) == nil {
+				renewed = max(h.Acquire.From, start-p.Profile.RenewEvery.D())
+			}
 			expiry = max(expiry, renewed+p.timingOf(h.Client).ShortestLease)
 		}
 		// An interruption counts only if another hold began during it or soon after it. For example, c0
