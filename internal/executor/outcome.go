@@ -64,10 +64,9 @@ type Outcome struct {
 	Situation *script.Situation `json:"-"`
 	// Steps are the named parts of the probe that were run, such as "acquire" and "hold", in order.
 	Steps []StepSpan `json:"steps,omitempty"`
-	// CallsBegan has the true time at which each call of the last sequence began, counted from the start
-	// of the probe. That sequence is the continuation if one was played, and otherwise the script. The
-	// list lacks the calls that were never made.
-	CallsBegan []time.Duration `json:"-"`
+	// CallsBegan has the true time at which each call of a generated script and of its continuation
+	// began, counted from the start of the probe. It lacks the calls that were never made.
+	CallsBegan []time.Duration `json:"calls_began_ns,omitempty"`
 	// Stray is a line of a program's standard output that was not a message of the adapter
 	// protocol, or "" if there was none. The line is shown to the author of the adapter.
 	Stray string `json:"-"`

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"encoding/json"
 	"slices"
 	"testing"
 	"time"
@@ -25,7 +26,6 @@ func testEngine() *engine {
 func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor.Result {
 	p.Profile = e.Profile
 	r := &executor.Result{Scenario: e.scenarioOf(p), Outcome: &executor.Outcome{Status: executor.ProbeOK}}
-	r.Outcome.CallsBegan = make([]time.Duration, len(p.Calls())) // before any symptom
 	r.Verdict.Symptoms = symptoms
 	r.Verdict.Properties = []verdict.Property{{Name: verdict.Termination, Class: verdict.Liveness}}
 	for _, f := range []fault.Fault{p.Fault, p.Second.Fault} {
@@ -170,12 +170,16 @@ func TestTitleBlamesNoLaterCall(t *testing.T) {
 		{plain, []time.Duration{0, 1, 4}, "A crash gives two holders"},
 		{plain, []time.Duration{0, 1, 6}, "Two holders"},
 		{plain, []time.Duration{0, 1}, "Two holders"},
-		{continued, []time.Duration{1, 4}, "A crash after a partition gives two holders"},
-		{continued, []time.Duration{1, 6}, "A call after a partition gives two holders"},
-		{continued, []time.Duration{6, 7}, "A partition gives two holders"},
+		{plain, nil, "A crash gives two holders"},
+		{continued, []time.Duration{0, 1, 4}, "A crash after a partition gives two holders"},
+		{continued, []time.Duration{0, 1, 6}, "A call after a partition gives two holders"},
+		{continued, []time.Duration{0, 6, 7}, "A partition gives two holders"},
 	} {
 		r := testEngine().resultOf(c.probe, verdict.Symptom{Kind: verdict.TwoHolders, At: 5})
-		r.Outcome.CallsBegan = c.began
+		saved, _ := json.Marshal(executor.Outcome{CallsBegan: c.began, Steps: []executor.StepSpan{{Step: script.StepContinue, From: 1}}})
+		if err := json.Unmarshal(saved, r.Outcome); err != nil { // as from a run folder
+			t.Fatal(err)
+		}
 		if got := Findings(r)[0].Title; got != c.want {
 			t.Errorf("%s with calls at %v: got %q, want %q", c.probe.Name(), c.began, got, c.want)
 		}

@@ -24,14 +24,20 @@ func (w Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	return titleOf(w.Name(r, s), *r.Scenario.Probe, callsBefore(r, s.At))
 }
 
-// callsBefore returns the calls of the last sequence of r that had begun at the given time. Only those can
-// have caused a symptom. A bug that shows by chance may have shown in no script that ends with them.
+// callsBefore returns the calls of the probe's continuation, or else of its script, that had begun at the given
+// time. Only those can have caused a symptom. A bug that shows by chance may have shown in no script that ends
+// with them. If the times of the calls were not recorded, it returns all.
 func callsBefore(r *executor.Result, at time.Duration) script.Sequence {
-	calls := r.Scenario.Probe.Continuation()
-	if len(calls) == 0 {
-		calls = r.Scenario.Probe.Calls()
+	p := r.Scenario.Probe
+	calls, from := p.Calls(), time.Duration(0)
+	if p.Then != "" {
+		continued, _ := findStep(r, script.StepContinue)
+		calls, from = p.Continuation(), continued.From
 	}
-	begun := filter(r.Outcome.CallsBegan, func(began time.Duration) bool { return began <= at })
+	if len(r.Outcome.CallsBegan) == 0 {
+		return calls
+	}
+	begun := filter(r.Outcome.CallsBegan, func(began time.Duration) bool { return from <= began && began <= at })
 	return calls[:min(len(begun), len(calls))]
 }
 

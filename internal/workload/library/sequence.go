@@ -54,7 +54,6 @@ func (p *probeRunner) makeCalls(s script.Sequence, faultStep script.Step) {
 	// mayExpire is true once the probe itself may have made a lease expire. A fault can do that, and
 	// so can script.VerbPass, which lets more time pass than a lease lasts.
 	mayExpire := p.probe.HasFault()
-	p.callsBegan = nil
 	for i, c := range s {
 		p.callsBegan = append(p.callsBegan, p.Now()-p.began)
 		call := func() {
