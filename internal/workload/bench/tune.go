@@ -435,7 +435,7 @@ func (s *setting) refutation(length time.Duration, n result.Needs) string {
 	case len(lost) > 0:
 		text := fmt.Sprintf("a holder did not survive an outage (%s) of %s", lost[0], duration(s.survivableOutage))
 		if n.Survive > 0 && n.Survive < s.survivableOutage {
-			text += fmt.Sprintf(". Another had survived a longer one, so the outcome varies, as it does with random retries or a busy host. "+
+			text += fmt.Sprintf(". Another had survived a longer one, so the outcome varies. "+
 				"The trial does not show whether %s is too long", n.Survive)
 		}
 		return text
