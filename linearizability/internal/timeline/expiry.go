@@ -189,7 +189,8 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 		} else {
 			// Without a session, each lease has its full length from its own start. So it lasts for
 			// ShortestLease even if it is never renewed. But a waiter may take its lease when it joins a
-			// queue, and renew it there. At the grant, the last renewal may then be an interval old.
+			// queue, and renew it there. At the grant, the last renewal may then be an interval old. The
+			// history does not show whether a waiter queued or polled, so this applies to every waiter.
 			renewed := start
 			if p.lastRenewal(h) == nil {
 				renewed = max(h.Acquire.From, start-p.Profile.RenewEvery.D())
