@@ -237,12 +237,34 @@ func (t *tuner) addSetting(s *setting) {
 	d, measured := result.NewDistribution(result.FailoverName, s.failovers.samples)
 	if measured && s.failovers.sharedFailures > 0 {
 		d.Quantiles = nil // they need independent samples
-		t.Notef("The failover of ttl %s is the slowest of %s, which come from %s.",
-			s.ttl, humanize.Counted(d.Count, "sample"), humanize.Counted(s.failovers.sharedFailures, "failure"))
 	}
 	cell.AddDistribution(d, measured)
 	t.Cells = append(t.Cells, cell)
 	t.noteLimits(s)
+}
+
+// noteFailures adds one note that says how many samples and failures the failover times rest on. A
+// holder with many locks gives many samples in one failure, and those are not independent.
+func (t *tuner) noteFailures() {
+	var samples, failures []int
+	for _, s := range t.measured {
+		if f := &s.failovers; len(f.samples) > 0 && f.sharedFailures > 0 {
+			samples = append(samples, len(f.samples))
+			failures = append(failures, f.sharedFailures)
+		}
+	}
+	if len(samples) > 0 {
+		t.Notef("Each failover is the slowest of %s, which come from %s.", countRange(samples, "sample"), countRange(failures, "failure"))
+	}
+}
+
+// countRange returns a phrase such as "3 failures" or, if the counts differ, "3 to 4 failures".
+func countRange(counts []int, noun string) string {
+	least, most := slices.Min(counts), slices.Max(counts)
+	if least == most {
+		return humanize.Counted(most, noun)
+	}
+	return humanize.Count(least) + " to " + humanize.Counted(most, noun)
 }
 
 // noteLimits adds notes to the result about what the cell of s does not show.

@@ -243,6 +243,7 @@ func Tune(ctx context.Context, c TuneConfig) (*result.Result, error) {
 	for _, s := range t.measured {
 		t.addSetting(s)
 	}
+	t.noteFailures()
 	return t.finish(ctx, err, answer+t.assumptions())
 }
 

@@ -342,6 +342,16 @@ func TestTuneCountsItsFailures(t *testing.T) {
 	}
 }
 
+// With a note for each setting, the notes would push the table's rows off the screen.
+func TestTuneCountsTheFailuresOfAllSettingsInOneNote(t *testing.T) {
+	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), TTLs: []time.Duration{ttl, 2 * ttl}}))
+	notes := strings.Join(r.Notes, "\n")
+	wantText(t, notes, "samples, which come from 3 to 4 failures")
+	if n := strings.Count(notes, "which come from"); n != 1 {
+		t.Errorf("%d notes count the failures, want 1:\n%s", n, notes)
+	}
+}
+
 // The simulator's clock shows how long Tune would take on a real server.
 func TestTuneForecast(t *testing.T) {
 	t.Parallel()
