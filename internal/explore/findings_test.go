@@ -186,6 +186,18 @@ func TestTitleBlamesNoLaterCall(t *testing.T) {
 	}
 }
 
+// A probe may halt before its continuation.
+func TestTitleBlamesNoContinuationThatNeverBegan(t *testing.T) {
+	p := script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.Partition}, Then: "pass+A.crash"}
+	for _, began := range [][]time.Duration{nil, {0}} {
+		r := testEngine().resultOf(p, verdict.Symptom{Kind: verdict.TwoHolders, At: 5})
+		r.Outcome.Steps, r.Outcome.CallsBegan = []executor.StepSpan{{Step: script.StepAcquire}}, began
+		if got, want := Findings(r)[0].Title, "A partition gives two holders"; got != want {
+			t.Errorf("with calls at %v: got %q, want %q", began, got, want)
+		}
+	}
+}
+
 func TestLeaseThatEndsByItselfIsOneFinding(t *testing.T) {
 	e := testEngine()
 	e.addFailure(script.Probe{Script: "A.acquire+A.renew"}, verdict.Symptom{Kind: verdict.TwoHolders})
@@ -217,7 +229,11 @@ func TestTitleNamesWhatRemains(t *testing.T) {
 		"A lost reply in the renewal leaves the lock stuck": {Script: "A.acquire+pass", Point: script.Point{Index: 1}, Fault: lost},
 		"A crash after a lost reply leaves the lock stuck":  {Script: "A.acquire", Fault: lost, Then: "B.crash"},
 	} {
-		if got := Findings(testEngine().resultOf(p, verdict.Symptom{Kind: verdict.Stuck}))[0].Title; got != want {
+		r := testEngine().resultOf(p, verdict.Symptom{Kind: verdict.Stuck})
+		if p.Then != "" {
+			r.Outcome.Steps = []executor.StepSpan{{Step: script.StepContinue}}
+		}
+		if got := Findings(r)[0].Title; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

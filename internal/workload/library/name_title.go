@@ -31,7 +31,10 @@ func callsBefore(r *executor.Result, at time.Duration) script.Sequence {
 	p := r.Scenario.Probe
 	calls, from := p.Calls(), time.Duration(0)
 	if p.Then != "" {
-		continued, _ := findStep(r, script.StepContinue)
+		continued, ok := findStep(r, script.StepContinue)
+		if !ok {
+			return nil // the probe halted before its continuation
+		}
 		calls, from = p.Continuation(), continued.From
 	}
 	if len(r.Outcome.CallsBegan) == 0 {
