@@ -170,6 +170,11 @@ func (f *failure) guessed() bool {
 // rare reports whether f has not recurred, although its probe was repeated as often as allowed.
 func (f *failure) rare() bool { return !recurs(f.sightings) && f.usedUp() }
 
+// intermittent reports whether a decided repetition of the probe of f did not show f.
+func (f *failure) intermittent() bool {
+	return len(filter(f.runs(), func(r run) bool { return r.decided() })) > len(f.sightings)
+}
+
 // followsStall reports whether the host stalled for a whole lease before f first showed. The stall may then
 // have provoked f, as a pause would. Shorter stalls say nothing, because most runs on a small host have some.
 func (f *failure) followsStall() bool {

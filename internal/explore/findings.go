@@ -55,6 +55,11 @@ func (e *engine) groupFailures(exact []string, covered []*failure) (groups []*gr
 		g.accepted = e.grave(g.symptom) && (slices.Contains(exact, id) || slices.Contains(covered, g.failure))
 	}
 	groups = e.merge(groups)
+	if len(e.Only) > 0 {
+		for _, g := range groups {
+			e.preferReproducible(g)
+		}
+	}
 	e.confirm(groups)
 	for _, g := range groups {
 		examined = append(examined, g.failure)

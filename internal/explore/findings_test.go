@@ -3,6 +3,7 @@ package explore
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -194,6 +195,36 @@ func TestTitleBlamesNoContinuationThatNeverBegan(t *testing.T) {
 		r.Outcome.Steps, r.Outcome.CallsBegan = []executor.StepSpan{{Step: script.StepAcquire}}, began
 		if got, want := Findings(r)[0].Title, "A partition gives two holders"; got != want {
 			t.Errorf("with calls at %v: got %q, want %q", began, got, want)
+		}
+	}
+}
+
+// The probes that measure a lock also run with Config.Only, and may hit a race by chance.
+func TestChanceDoesNotDisplaceTheSelectedProbe(t *testing.T) {
+	twoHolders := verdict.Symptom{Kind: verdict.TwoHolders}
+	plain := script.Probe{Script: "A.acquire+B.try"}
+	late := script.Probe{Script: script.Once, Point: script.Point{Step: script.StepAcquire, Index: 2}, Fault: fault.Fault{Effect: fault.DelayRequest}}
+	for _, c := range []struct {
+		only  []string
+		shows int // in three runs of the plain probe
+		want  script.Probe
+	}{{[]string{late.Name()}, 1, late}, {[]string{late.Name()}, 3, plain}, {nil, 1, plain}} {
+		e := testEngine()
+		e.Only = c.only
+		for i := range 3 {
+			if i < c.shows {
+				e.addFailure(plain, twoHolders)
+			} else {
+				e.addFailure(plain)
+			}
+		}
+		e.addFailure(late, twoHolders)
+		all := e.summarize().Findings
+		if len(all) != 1 || len(all[0].IDs()) != 2 {
+			t.Fatalf("%+v: want one finding with two IDs, got %+v", c, all)
+		}
+		if f := all[0]; f.Run.Scenario.Probe.Name() != c.want.Name() || !strings.Contains(f.ID, c.want.Name()) {
+			t.Errorf("only %q, shown in %d runs: got %s of %s, want %s", c.only, c.shows, f.ID, f.Run.Scenario.Probe.Name(), c.want.Name())
 		}
 	}
 }

@@ -20,8 +20,8 @@ import (
 
 // A group is a failure, together with the failures that shrink to it.
 type group struct {
-	// failure is the member that names the group. It is normally the simplest one; regroup has the
-	// exceptions.
+	// failure is the member that names the group. It is normally the simplest one; merge and
+	// preferReproducible have the exceptions.
 	*failure
 	// members are all failures of the group, beginning with the one that names it.
 	members []*failure
@@ -80,6 +80,21 @@ func (e *engine) merge(groups []*group) []*group {
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(place[a], place[b]) })
 	return shrink(groups, (*failure).showsInPart, (*failure).showsWithoutFault, (*failure).sharesRequest, (*failure).followsFrom)
+}
+
+// preferReproducible lets a member that showed in every run name g, in place of one that showed by chance.
+// It is for a user who has selected probes, and wants the story and the replay of those. The probes that
+// measure the lock run too, and may hit the same race now and then.
+func (e *engine) preferReproducible(g *group) {
+	i := slices.IndexFunc(g.members, func(f *failure) bool {
+		return f.isLike(g) && !f.intermittent() && slices.Contains(g.ids, e.baselineID(f))
+	})
+	if !g.intermittent() || i < 0 {
+		return
+	}
+	g.failure = g.members[i]
+	g.members = distinct(slices.Concat([]*failure{g.failure}, g.members))
+	g.ids = distinct(slices.Concat([]string{e.baselineID(g.failure)}, g.ids))
 }
 
 // partsOf returns the planned probes that leave out some of what came before f.
