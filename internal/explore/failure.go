@@ -172,7 +172,9 @@ func (f *failure) rare() bool { return !recurs(f.sightings) && f.usedUp() }
 
 // intermittent reports whether a decided repetition of the probe of f did not show f.
 func (f *failure) intermittent() bool {
-	return len(filter(f.runs(), func(r run) bool { return r.decided() })) > len(f.sightings)
+	return slices.ContainsFunc(f.runs(), func(r run) bool {
+		return r.decided() && !slices.ContainsFunc(f.sightings, func(s sighting) bool { return s.Result == r.Result })
+	})
 }
 
 // followsStall reports whether the host stalled for a whole lease before f first showed. The stall may then

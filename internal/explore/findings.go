@@ -55,11 +55,6 @@ func (e *engine) groupFailures(exact []string, covered []*failure) (groups []*gr
 		g.accepted = e.grave(g.symptom) && (slices.Contains(exact, id) || slices.Contains(covered, g.failure))
 	}
 	groups = e.merge(groups)
-	if len(e.Only) > 0 {
-		for _, g := range groups {
-			e.preferReproducible(g)
-		}
-	}
 	e.confirm(groups)
 	for _, g := range groups {
 		examined = append(examined, g.failure)
@@ -72,6 +67,13 @@ func (e *engine) groupFailures(exact []string, covered []*failure) (groups []*gr
 	groups = filter(attachSideEffects(groups), func(g *group) bool {
 		return g.confirmed || e.Strict || g.symptom.Grade != verdict.GradeWarning
 	})
+	// This comes last, so that it has no effect on which failures are one finding.
+	for _, g := range groups {
+		if f := e.selectedInstead(g); f != nil {
+			g.nameAfter(f, e.baselineID(f))
+			examined = append(examined, f)
+		}
+	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(e.gravity(a), e.gravity(b)) })
 	return groups, examined
 }

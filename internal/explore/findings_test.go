@@ -208,7 +208,12 @@ func TestChanceDoesNotDisplaceTheSelectedProbe(t *testing.T) {
 		only  []string
 		shows int // in three runs of the plain probe
 		want  script.Probe
-	}{{[]string{late.Name()}, 1, late}, {[]string{late.Name()}, 3, plain}, {nil, 1, plain}} {
+	}{
+		{[]string{late.Name()}, 1, late},
+		{[]string{late.Name()}, 3, plain},
+		{[]string{late.Name(), plain.Name()}, 1, plain},
+		{nil, 1, plain},
+	} {
 		e := testEngine()
 		e.Only = c.only
 		for i := range 3 {
@@ -218,6 +223,7 @@ func TestChanceDoesNotDisplaceTheSelectedProbe(t *testing.T) {
 				e.addFailure(plain)
 			}
 		}
+		e.add(plain).optional = c.only != nil && !slices.Contains(c.only, plain.Name())
 		e.addFailure(late, twoHolders)
 		all := e.summarize().Findings
 		if len(all) != 1 || len(all[0].IDs()) != 2 {
@@ -226,6 +232,22 @@ func TestChanceDoesNotDisplaceTheSelectedProbe(t *testing.T) {
 		if f := all[0]; f.Run.Scenario.Probe.Name() != c.want.Name() || !strings.Contains(f.ID, c.want.Name()) {
 			t.Errorf("only %q, shown in %d runs: got %s of %s, want %s", c.only, c.shows, f.ID, f.Run.Scenario.Probe.Name(), c.want.Name())
 		}
+	}
+}
+
+// A symptom that has shown alone is no side effect, even if the selected probe shows it only beside another.
+func TestSelectedProbeHidesNoBugThatShowedByChance(t *testing.T) {
+	lost := verdict.Symptom{Kind: verdict.LeaseLost}
+	plain := script.Probe{Script: "A.acquire+B.try"}
+	late := script.Probe{Script: script.Once, Point: script.Point{Step: script.StepAcquire, Index: 2}, Fault: fault.Fault{Effect: fault.DelayRequest}}
+	e := testEngine()
+	e.Only = []string{late.Name()}
+	e.addFailure(plain, lost)
+	e.addFailure(plain)
+	e.addFailure(plain).optional = true
+	e.addFailure(late, verdict.Symptom{Kind: verdict.TwoHolders}, lost)
+	if all := e.summarize().Findings; len(all) != 2 {
+		t.Errorf("got %d findings, want one for each symptom", len(all))
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 // A group is a failure, together with the failures that shrink to it.
 type group struct {
 	// failure is the member that names the group. It is normally the simplest one; merge and
-	// preferReproducible have the exceptions.
+	// selectedInstead have the exceptions.
 	*failure
 	// members are all failures of the group, beginning with the one that names it.
 	members []*failure
@@ -38,6 +38,13 @@ type group struct {
 func (g *group) absorb(other *group) {
 	g.members = append(g.members, other.members...)
 	g.ids = append(g.ids, other.ids...)
+}
+
+// nameAfter moves the member f and its ID to the front of g.
+func (g *group) nameAfter(f *failure, id string) {
+	g.failure = f
+	g.members = distinct(slices.Concat([]*failure{f}, g.members))
+	g.ids = distinct(slices.Concat([]string{id}, g.ids))
 }
 
 // A rule reports whether a failure belongs to the group "to".
@@ -82,19 +89,22 @@ func (e *engine) merge(groups []*group) []*group {
 	return shrink(groups, (*failure).showsInPart, (*failure).showsWithoutFault, (*failure).sharesRequest, (*failure).followsFrom)
 }
 
-// preferReproducible lets a member that showed in every run name g, in place of one that showed by chance.
-// It is for a user who has selected probes, and wants the story and the replay of those. The probes that
-// measure the lock run too, and may hit the same race now and then.
-func (e *engine) preferReproducible(g *group) {
-	i := slices.IndexFunc(g.members, func(f *failure) bool {
-		return f.isLike(g) && !f.intermittent() && slices.Contains(g.ids, e.baselineID(f))
-	})
-	if !g.intermittent() || i < 0 {
-		return
+// selectedInstead returns the member that should name g instead, or nil. The probes that measure a lock run
+// even if Config.Only leaves them out, and may hit a race by chance. If a selected probe has shown the same bug
+// in every run, the user wants its story and its replay. But if the chance was in a part of that probe, the
+// rest of the probe is not to blame.
+func (e *engine) selectedInstead(g *group) *failure {
+	if len(e.Only) == 0 || !g.entry.optional || !g.intermittent() {
+		return nil
 	}
-	g.failure = g.members[i]
-	g.members = distinct(slices.Concat([]*failure{g.failure}, g.members))
-	g.ids = distinct(slices.Concat([]string{e.baselineID(g.failure)}, g.ids))
+	for _, f := range g.members {
+		reliable := !f.entry.optional && !f.guessed() && !f.intermittent()
+		adds := f.hasPart(g.failure) || f.entry.contains(g.entry)
+		if reliable && !adds && f.isLike(g) && slices.Contains(g.ids, e.baselineID(f)) {
+			return f
+		}
+	}
+	return nil
 }
 
 // partsOf returns the planned probes that leave out some of what came before f.

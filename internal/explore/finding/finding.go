@@ -37,8 +37,8 @@ type Finding struct {
 	Symptom verdict.Symptom
 	// Accompanying lists milder symptoms that showed only together with Symptom.
 	Accompanying []verdict.SymptomKind
-	// Probes has a run of each selected probe that showed the finding, the simplest first. It is empty
-	// for a random run.
+	// Probes has a run of each selected probe that showed the finding, beginning with the one that names
+	// it. It is empty for a random run.
 	Probes []*executor.Result
 
 	// Runs is how often the scenario of Run was played, counted from Run on.
