@@ -235,6 +235,27 @@ func TestChanceDoesNotDisplaceTheSelectedProbe(t *testing.T) {
 	}
 }
 
+// A probe that failed once, and whose repetitions decided nothing, is not known to fail in every run.
+func TestUndecidedRepetitionsMakeNoProbeReliable(t *testing.T) {
+	twoHolders := verdict.Symptom{Kind: verdict.TwoHolders}
+	plain := script.Probe{Script: "A.acquire+B.try"}
+	late := script.Probe{Script: script.Once, Point: script.Point{Step: script.StepAcquire, Index: 2}, Fault: fault.Fault{Effect: fault.DelayRequest}}
+	e := testEngine()
+	e.Only = []string{late.Name()}
+	e.addFailure(plain, twoHolders)
+	e.addFailure(plain)
+	e.addFailure(plain, twoHolders).optional = true
+	e.addFailure(late, twoHolders)
+	for range maxUndecided {
+		r := e.resultOf(late)
+		r.Outcome.Status = executor.ProbeUnknown
+		e.addResult(r)
+	}
+	if got := e.summarize().Findings[0].Run.Scenario.Probe.Name(); got != plain.Name() {
+		t.Errorf("the story is of %s, want %s", got, plain.Name())
+	}
+}
+
 // A symptom that has shown alone is no side effect, even if the selected probe shows it only beside another.
 func TestSelectedProbeHidesNoBugThatShowedByChance(t *testing.T) {
 	lost := verdict.Symptom{Kind: verdict.LeaseLost}

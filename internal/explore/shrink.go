@@ -98,7 +98,7 @@ func (e *engine) selectedInstead(g *group) *failure {
 		return nil
 	}
 	for _, f := range g.members {
-		reliable := !f.entry.optional && !f.guessed() && !f.intermittent()
+		reliable := !f.entry.optional && !f.guessed() && !f.intermittent() && !f.rare()
 		adds := f.hasPart(g.failure) || f.entry.contains(g.entry)
 		if reliable && !adds && f.isLike(g) && slices.Contains(g.ids, e.baselineID(f)) {
 			return f

@@ -38,7 +38,7 @@ type Finding struct {
 	// Accompanying lists milder symptoms that showed only together with Symptom.
 	Accompanying []verdict.SymptomKind
 	// Probes has a run of each selected probe that showed the finding, beginning with the one that names
-	// it. It is empty for a random run.
+	// it, if that is selected. It is empty for a random run.
 	Probes []*executor.Result
 
 	// Runs is how often the scenario of Run was played, counted from Run on.
