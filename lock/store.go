@@ -172,6 +172,11 @@ var (
 	ErrRefused     = errors.New("refused")
 )
 
+// ErrUnsafe means that a backend has refused to open a store, because an ordinary failure would lose
+// acknowledged writes there. The error says what to change. The backend's setting AllowUnsafe accepts
+// the risk. ErrUnsafe matches ErrRefused.
+var ErrUnsafe = fmt.Errorf("unsafe store: %w", ErrRefused)
+
 // ConflictError is an ErrConflict with the current record.
 type ConflictError struct {
 	// Current is the conflicting record. Its Revision is empty if the key did not

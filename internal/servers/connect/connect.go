@@ -57,7 +57,9 @@ type Options struct {
 	PingEvery time.Duration
 	// TTL is as in [Endpoint].
 	TTL time.Duration
-	// Logger receives the backend's warnings about dangerous settings, during Open.
+	// AllowUnsafe opens a store that would be refused with [lock.ErrUnsafe].
+	AllowUnsafe bool
+	// Logger receives the backend's warnings, such as the risks that AllowUnsafe accepts.
 	// The default is [slog.Default].
 	Logger *slog.Logger
 }
@@ -136,7 +138,7 @@ func errNoServer(title, variable string) error {
 // callers may use a namespace but not create one.
 func openOrCreate[T any](o Options, open func() (T, error), create func() error) (T, error) {
 	store, err := open()
-	if o.Existing || !errors.Is(err, lock.ErrRefused) {
+	if o.Existing || !errors.Is(err, lock.ErrRefused) || errors.Is(err, lock.ErrUnsafe) {
 		return store, err
 	}
 	if createErr := create(); createErr != nil {
