@@ -63,6 +63,9 @@ type stamp struct {
 // A probeResult has the fields of locksim probe --json that the scorecard keeps, and counts of the rest.
 type probeResult struct {
 	stamp
+	// Outdated is set in the row's file by whoever changes the checker so that a new run may be judged differently.
+	// The page then shows only the bugs that a script confirms. The findings still decide the order of the probes.
+	Outdated  bool                 `json:"outdated,omitempty"`
 	Library   string               `json:"library,omitempty"`
 	Server    string               `json:"server"`
 	Verdict   string               `json:"verdict"`
@@ -151,7 +154,7 @@ func (r *row) begin() {
 func (r *row) has(step string) bool {
 	switch step {
 	case "probe":
-		return r.Probe != nil
+		return r.Current()
 	case "confirm":
 		return len(r.Shown()) == len(r.Bugs)
 	}
@@ -214,6 +217,9 @@ func (r *row) findings(keep func(finding) bool) []finding {
 	return slices.DeleteFunc(slices.Clone(r.Probe.Findings), func(f finding) bool { return !keep(f) })
 }
 
+// Current reports whether the row has a run of the probes that is not outdated.
+func (r *row) Current() bool { return r.Probe != nil && !r.Probe.Outdated }
+
 // Limitations returns the findings that are limitations.
 func (r *row) Limitations() []finding {
 	return r.findings(func(f finding) bool { return f.Limitation })
@@ -239,11 +245,6 @@ func (r *row) Confirmed() []bug {
 	return slices.DeleteFunc(slices.Clone(r.Bugs), func(b bug) bool { return r.Reproduced[b.Script] == "" || len(r.Violations(b)) == 0 })
 }
 
-// Found returns the confirmed bugs that count against the lock.
-func (r *row) Found() []bug {
-	return slices.DeleteFunc(r.Confirmed(), func(b bug) bool { return !b.Counts() })
-}
-
 // Missed returns the bugs that only their script has shown. Probes that were not run have missed nothing.
 func (r *row) Missed() []bug {
 	if r.Probe == nil {
@@ -260,26 +261,32 @@ func (r *row) Model() bool { return r.Backend == simulator }
 func (r *row) Timed() bool { return !r.Model() && !r.Application }
 
 // Stories returns the requests that led to each violation, as text. It is empty if there is none.
+// Of an outdated run, it has only the violations that a script confirms.
 func (r *row) Stories() string {
 	var stories []string
 	for _, f := range r.findings(finding.violates) {
-		stories = append(stories, fmt.Sprintf("%s\nprobe %s\n\n%s\n", f.Title, f.Probe, strings.Join(f.Story, "\n")))
+		if r.Current() || r.confirms(f) {
+			stories = append(stories, fmt.Sprintf("%s\nprobe %s\n\n%s\n", f.Title, f.Probe, strings.Join(f.Story, "\n")))
+		}
 	}
 	return strings.Join(stories, "\n")
 }
 
 // InModel returns the violations of a model.
 func (r *row) InModel() []finding {
-	return r.findings(func(f finding) bool { return r.Model() && f.violates() })
+	return r.findings(func(f finding) bool { return r.Current() && r.Model() && f.violates() })
 }
 
-// WithoutScript returns the violations that belong to no confirmed bug. Each may have a listed cause or a new one, or be
-// false. The probes fold the failures of one cause into one finding, which belongs to a bug if any of them does.
+// WithoutScript returns the violations of a current run that belong to no confirmed bug. Each may have a listed cause
+// or a new one, or be false.
 func (r *row) WithoutScript() []finding {
-	return r.findings(func(f finding) bool {
-		caused := func(b bug) bool { return slices.ContainsFunc(f.kinds(), b.shows) }
-		return !r.Model() && f.violates() && !slices.ContainsFunc(r.Confirmed(), caused)
-	})
+	return r.findings(func(f finding) bool { return r.Current() && !r.Model() && f.violates() && !r.confirms(f) })
+}
+
+// confirms reports whether f belongs to a confirmed bug. The probes fold the failures of one cause into one finding,
+// which belongs to a bug if any of them does.
+func (r *row) confirms(f finding) bool {
+	return slices.ContainsFunc(r.Confirmed(), func(b bug) bool { return slices.ContainsFunc(f.kinds(), b.shows) })
 }
 
 // shows reports whether the script of b demonstrates a kind of violation.

@@ -223,7 +223,6 @@
     acquire/canceled/stuck: &sleeps-on >-
       Real, and the same bug: the lock of the canceled acquire expires, and the waiter sleeps on.
     acquire/canceled/stuck-waiter: *sleeps-on
-  first: at 975322ea the probe `expiry` found it, and passed on the fixed version. No other probe was run.
 
 - id: R12
   library:
@@ -242,9 +241,6 @@
     release/late/two-holders: >-
       Real, but the renewal is at fault: `SET ... XX` overwrites the next holder's id, so the late release passes its
       check.
-  first: >-
-    at 975322ea the probe `long-wait` missed it: it repeats a wait that fails, and reports nothing. No other probe was
-    run.
 
 - id: R13
   library: {adapter: filelock, registry: pypi, name: filelock, backend: none}
@@ -254,7 +250,6 @@
   reports: [https://github.com/tox-dev/filelock/pull/219]
   want: [.*/two-holders]
   only: [threads]
-  first: at 087adaf9 the probe `threads` found it, but as a limitation, so the exit code was 0.
 
 - id: R14
   library: {adapter: redisson, registry: maven, name: org.redisson:redisson, backend: redis}
@@ -278,9 +273,6 @@
     reuse/any/lease-lost: >-
       Real in 3.17.1, but not due to the fault. A released write lock is renewed once more, and the reply stops the
       watchdog of the client's next lease. Not examined in 3.17.0.
-  first: >-
-    at 975322ea, on an overloaded host, the probe `downgrade` saw the lock lost without a fault, but was undecided
-    because of the load. Only probes of the downgrade were run.
 
 - id: R15
   library: {adapter: redisson, registry: maven, name: org.redisson:redisson, backend: redis}
@@ -292,9 +284,6 @@
   only: [hold/0/partition]
   others:
     acquire/canceled/stuck: 'Real: the bug of R6, which was fixed later.'
-  first: >-
-    at 59d5ab25 the run ended without a result, because the check of the server's clock failed. Only probes of the hold
-    were run.
 
 - id: R16
   library: {adapter: redisson-2, registry: maven, name: org.redisson:redisson, backend: redis}
@@ -424,5 +413,3 @@
   reports: [https://github.com/swarthy/redis-semaphore/issues/205]
   want: [.*/lost-after-release]
   only: [hold/1/retry-reply/overlaps]
-  first: >-
-    at 152c1503 the probes missed it: no rule covered it, the kits dropped the signal, and no fault gave that order.

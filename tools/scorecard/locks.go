@@ -74,10 +74,8 @@ type bug struct {
 	Status status `json:"status"`
 	Source string `json:"source,omitempty"`
 	Note   string `json:"note,omitempty"`
-	// Report is a file in results/bug-reports. Every bug has one.
+	// Report is a file in results/bug-reports. Only a bug that is fixed may have none.
 	Report string `json:"report,omitempty"`
-	// Withdrawn reports that Script no longer shows the bug in a later release, so that Report need not be filed.
-	Withdrawn bool `json:"withdrawn,omitempty"`
 }
 
 type status string
@@ -88,12 +86,6 @@ const (
 	fixed        status = "fixed"        // a later release has a fix
 	documented   status = "documented"   // the documentation warns of it, or the caller must ignore a signal of the loss
 )
-
-// Counts reports whether b counts as a violation by the library.
-func (b bug) Counts() bool { return b.Status != documented }
-
-// Current reports whether b may still be in the latest release.
-func (b bug) Current() bool { return b.Status != fixed && !b.Withdrawn }
 
 //go:embed rows/*.yaml cases.yaml
 var definitions embed.FS

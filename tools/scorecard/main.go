@@ -1,11 +1,11 @@
 // Command scorecard tests published lock libraries, applications, queues, the reference lock and the models of four
-// protocols. It writes results/scorecard.{md,html}, the rows in results/scorecard/, and the summary in the README.
+// protocols. It writes results/scorecard.md, and the rows in results/scorecard/.
 // Run it in the repository:
 //
-//	go run ./tools/scorecard                  all that has no result yet
+//	go run ./tools/scorecard                  all that has no result, or an outdated one
 //	go run ./tools/scorecard redis-py kazoo   these rows again; the others are kept
 //	go run ./tools/scorecard -steps confirm   only this step
-//	go run ./tools/scorecard -steps ''        measure nothing, and write the pages again
+//	go run ./tools/scorecard -steps ''        measure nothing, and write the page again
 //	go run ./tools/scorecard -quick kazoo     check that the probes still show this row's bugs; save nothing
 //
 // Each step is saved when it ends, so an interrupted run can be resumed. To measure everything again, which
@@ -17,7 +17,7 @@
 //	confirm  the scripts in confirm/, which show each bug with the library alone
 //	bench    lockbench acquire and lockbench failover
 //
-// A row keeps its results when its adapter changes, and the pages name the commit that they are from. Its
+// A row keeps its results when its adapter changes, and the page names the commit that they are from. Its
 // next run drops them.
 //
 // The libraries are installed from their registries into the user's cache directory, where the run
@@ -30,14 +30,14 @@
 //
 // The rows are defined in rows/*.yaml. A new one needs an adapter in adapters/libraries, and a bug with a
 // script and a report for each cause of a violation. A bug lists only the kinds of findings that its script
-// demonstrates. The pages mark a finding that has none of those kinds with "No script".
+// demonstrates. The page marks a finding that has none of those kinds with "No script".
 //
 // With -real-bugs it probes the cases of cases.yaml instead: bugs that people reported, each in a version
-// that has it and in one that does not. It prints a page like results/real-bugs.md. That takes over two
-// hours on two cores, or half an hour with -quick.
+// that has it and in one that does not. It prints the findings of both. That takes over two
+// hours on two cores, or half an hour with -quick. The probes in testdata/cases.tsv are copied from that output.
 //
 //	go run ./tools/scorecard -real-bugs R1 R5
-//	go run ./tools/scorecard -real-bugs -out results/real-bugs.md
+//	go run ./tools/scorecard -real-bugs -out real-bugs.md
 //
 // The exit status is 1 if a violation has no script, if -quick no longer finds a row's bug, or if a reported bug
 // is not found in its broken version or is found in the fixed one. It is 3 if something could not be run.

@@ -7,11 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	html "html/template"
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"text/template"
@@ -19,31 +17,15 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-var (
-	//go:embed page.md.tmpl
-	markdownTemplate string
-	//go:embed page.html.tmpl
-	htmlTemplate string
-)
-
-// readmeSummary matches the part of the README that is generated.
-var readmeSummary = regexp.MustCompile(`(?s)<!-- scorecard -->\n.*<!-- /scorecard -->`)
+//go:embed page.md.tmpl
+var pageTemplate string
 
 // files returns the contents of the files that show the card, by their path in the repository.
-func (c *card) files(root string) (map[string][]byte, error) {
-	functions := map[string]any{"script": scriptPath, "code": codeSpans}
-	markdown := template.Must(template.New("page").Funcs(functions).Parse(markdownTemplate))
-	var md, page, summary bytes.Buffer
-	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
-	err = errors.Join(err, markdown.Execute(&md, c), markdown.ExecuteTemplate(&summary, "summary", c),
-		html.Must(html.New("page").Funcs(functions).Parse(htmlTemplate)).Execute(&page, c))
-	if err == nil && !readmeSummary.Match(readme) {
-		err = errors.New("README.md has no <!-- scorecard --> section")
-	}
-	files := map[string][]byte{
-		"results/scorecard.md": md.Bytes(), "results/scorecard.html": page.Bytes(),
-		"README.md": readmeSummary.ReplaceAllLiteral(readme, summary.Bytes()),
-	}
+func (c *card) files() (map[string][]byte, error) {
+	functions := template.FuncMap{"script": scriptPath, "join": strings.Join}
+	var page bytes.Buffer
+	err := template.Must(template.New("page").Funcs(functions).Parse(pageTemplate)).Execute(&page, c)
+	files := map[string][]byte{"results/scorecard.md": page.Bytes()}
 	for _, r := range c.Rows {
 		data, failure := json.MarshalIndent(r, "", " ")
 		err = errors.Join(err, failure)
@@ -56,7 +38,7 @@ func (c *card) files(root string) (map[string][]byte, error) {
 }
 
 func (c *card) save(root string) error {
-	files, err := c.files(root)
+	files, err := c.files()
 	if err != nil {
 		return err
 	}
@@ -72,25 +54,20 @@ func (c *card) save(root string) error {
 	return err
 }
 
-var backquoted = regexp.MustCompile("`([^`]*)`")
-
-// codeSpans escapes text for HTML, and turns backquotes into code elements.
-func codeSpans(text string) html.HTML {
-	return html.HTML(backquoted.ReplaceAllString(html.HTMLEscapeString(text), "<code>$1</code>"))
-}
-
 // A group is the rows of one table.
 type group struct {
 	Title string
 	Rows  []*row
 }
 
-// libraryGroup is the title of the group that the headline counts.
-const libraryGroup = "Lock libraries"
+// Listed returns the rows that the page shows: those with a current run, or with a bug that a script confirms.
+func (c *card) Listed() []*row {
+	return slices.DeleteFunc(slices.Clone(c.Rows), func(r *row) bool { return !r.Current() && len(r.Shown()) == 0 })
+}
 
 // Groups returns the tables.
 func (c *card) Groups() (groups []group) {
-	for _, r := range c.Rows {
+	for _, r := range c.Listed() {
 		i := slices.IndexFunc(groups, func(g group) bool { return g.Title == r.group() })
 		if i < 0 {
 			i = len(groups)
@@ -112,68 +89,14 @@ func (r *row) group() string {
 	case r.Package == "":
 		return "Our own lock"
 	}
-	return libraryGroup
+	return "Lock libraries"
 }
 
-// Headline counts the published libraries by their result. One with several rows counts once.
-func (c *card) Headline() string {
-	libraries := map[string][]*row{}
-	for _, r := range c.Rows {
-		if r.group() == libraryGroup {
-			libraries[r.Package] = append(libraries[r.Package], r)
-		}
-	}
-	var found, gone, missed int
-	for _, rows := range libraries {
-		switch {
-		case slices.ContainsFunc(rows, func(r *row) bool { return len(r.Found()) > 0 }):
-			found++
-			if !slices.ContainsFunc(rows, func(r *row) bool { return slices.ContainsFunc(r.Found(), bug.Current) }) {
-				gone++
-			}
-		case slices.ContainsFunc(rows, func(r *row) bool { return slices.ContainsFunc(r.Missed(), bug.Counts) }):
-			missed++
-		}
-	}
-	text := fmt.Sprintf("The probes found a confirmed bug in %d of %d published lock libraries", found, len(libraries))
-	if gone > 0 {
-		text += fmt.Sprintf(" (%d since fixed)", gone)
-	}
-	if missed > 0 {
-		text += fmt.Sprintf(", and missed a known one in %d more", missed)
-	}
-	return text + "."
-}
+// AcquireArguments returns the arguments with which lockbench times the acquires of each row.
+func (*card) AcquireArguments() []string { return acquireArguments }
 
-// Method returns the paragraphs that say how to read the card.
-func (*card) Method() []string {
-	return []string{
-		"Each library is used through a small adapter that calls only documented API and adds no protection; `adapters/libraries/README.md` has the rule. " +
-			"An application needs no adapter, and is judged by its work. Each row is one run of `locksim probe`, and says what that covered and at which commit. " +
-			"A pass is not a proof: a bug may need more calls or faults, or a feature that the adapter does not use.",
-		"A bug is harm that a lock must prevent, such as two holders within a lease, or a lock that nobody can acquire after the fault has ended. " +
-			"It is listed only if a script without Lockproof shows the same harm, and its control does not. " +
-			"The headline counts each library once, and only for a bug that the probes found. " +
-			"A bug that the probes missed was found in the library's source or issues, or by an earlier run; the libraries were not searched equally for those.",
-		"Documented behavior is not counted, although the probes report it: the authors warn of it, or it takes a caller that goes on after the lock was reported lost. " +
-			"A finding marked \"No script\" is not counted either; it may have a listed cause or a new one, or be false. " +
-			"The probes group failures that seem to have one cause, so a group that belongs to a listed bug can hide another.",
-		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
-			"A limitation is harm that follows from what the lock declares and what its API lacks, such as a paused holder that outlives its lease. It may mean two holders. " +
-			"Not tested lists the faults and checks that the server or the adapter did not allow.",
-		"A scheduler or queue is probed as an application, through a worker in `examples/tasks`. It is not counted among the libraries. " +
-			"Its violations are tasks that are lost or repeated, and workers that stop taking tasks. " +
-			"A repetition counts as documented if we found that the authors ask for tasks that are safe to repeat, even if they do not name its cause.",
-		"A model is our own implementation of a published protocol, probed in the simulator. It is not counted among the libraries. " +
-			"Its violations are counted by finding, so several may have one cause, and no script confirms them with the library.",
-		"Acquire is the median time to acquire a free lock (`lockbench " + strings.Join(acquireArguments, " ") + "`). " +
-			"Failover is the median time from a holder's crash until a waiting client has the lock (`lockbench " +
-			strings.Join(failoverArguments, " ") + "`). Before 2027-01-05, one crash of a client with many locks gave many samples. " +
-			"Both ask for a ttl of 2s. Clients and server share one machine with two cores, so compare acquire times only within a store and a language. " +
-			"Even then, a factor of two or three says little, because the rows were timed on different processors. " +
-			"Speed is no evidence of safety.",
-	}
-}
+// FailoverArguments is like AcquireArguments, for the failovers.
+func (*card) FailoverArguments() []string { return failoverArguments }
 
 // Store returns the name of the row's server.
 func (r *row) Store() string {
@@ -188,9 +111,6 @@ func (r *row) Store() string {
 	return r.Backend
 }
 
-// Kind returns the language of a library, or says that the row is for an application.
-func (r *row) Kind() string { return cmp.Or(r.Language, "application") }
-
 // Source says what the row's Adapter is.
 func (r *row) Source() string {
 	switch {
@@ -204,7 +124,7 @@ func (r *row) Source() string {
 
 // Passed reports whether the probes decided in the lock's favor, and nothing else speaks against it.
 func (r *row) Passed() bool {
-	return r.Probe != nil && r.Probe.Verdict == "ok" && r.overlaps() == 0 && len(r.Bugs) == 0
+	return r.Current() && r.Probe.Verdict == "ok" && r.overlaps() == 0 && len(r.Bugs) == 0
 }
 
 // Shown returns the bugs that a script has shown, those that the probes found first.
@@ -244,7 +164,10 @@ func (r *row) Outcomes() (all []outcome) {
 	if r.overlaps() > 0 {
 		all = append(all, outcome{"In a benchmark", "two holders"})
 	}
-	if r.Probe.Verdict == "unknown" || len(all) == 0 && !r.Passed() {
+	switch {
+	case !r.Current() && len(all) == 0:
+		all = append(all, outcome{"Outdated", "the checker has changed since the probes ran"})
+	case r.Current() && (r.Probe.Verdict == "unknown" || len(all) == 0 && !r.Passed()):
 		all = append(all, outcome{"Unknown", r.Probe.whyUnknown()})
 	}
 	return all
@@ -276,6 +199,8 @@ func (r *row) Label(b bug) string {
 	switch {
 	case b.Status == documented:
 		return "Documented"
+	case b.Status == fixed:
+		return "Fixed in a later release"
 	case len(r.Violations(b)) == 0:
 		return "Missed by the probes"
 	}
@@ -313,14 +238,6 @@ func (r *row) Verdict() string {
 	return cmp.Or(strings.Join(parts, "; "), "no violation")
 }
 
-// ReportLabel returns the text of the link to b's report.
-func (b bug) ReportLabel() string {
-	if b.Withdrawn {
-		return "Our report is withdrawn"
-	}
-	return "A report to file"
-}
-
 // Title returns the status as the start of a sentence.
 func (s status) Title() string { return strings.ToUpper(string(s[:1])) + string(s[1:]) }
 
@@ -337,23 +254,12 @@ func (p *probeResult) Counts() string {
 	return text
 }
 
-// P50 formats the median, or says that there is none.
-func (t *timing) P50() string {
-	if t == nil {
-		return "not measured"
-	}
-	if t.Overloaded {
-		return humanize.Duration(t.Median) + " (overloaded host)"
-	}
-	return humanize.Duration(t.Median)
-}
-
 // Details formats a timing in full.
 func (t *timing) Details() string {
-	if t == nil {
-		return t.P50() + "."
+	text := fmt.Sprintf("median %s, slowest %s, of %d, at commit %s.", humanize.Duration(t.Median), humanize.Duration(t.Max), t.Samples, t.Commit)
+	if t.Overloaded {
+		text += " The host was overloaded."
 	}
-	text := fmt.Sprintf("median %s, slowest %s, of %d.", humanize.Duration(t.Median), humanize.Duration(t.Max), t.Samples)
 	if t.Overlaps > 0 {
 		text += fmt.Sprintf(" Two holders: %s.", humanize.Counted(t.Overlaps, "time"))
 	}

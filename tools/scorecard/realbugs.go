@@ -29,8 +29,6 @@ type realBug struct {
 	TTL  string
 	// Others explains other findings, by kind, from the library's source.
 	Others map[string]string
-	// First is the result of the first run, for a case that was chosen to test the probes. It is never updated.
-	First string
 }
 
 // A caseResult has the probes of both versions of a real bug. They are nil if err is not.
@@ -129,14 +127,13 @@ const casesHeader = `# Reported bugs in real lock libraries
 
 %s wrote this on %s at commit %s, on %d cores. Each version is installed from its registry and
 probed once through an [adapter](../adapters/libraries) that declares no promises. %s
-R1 to R10 were known when the probes were designed. The later cases were chosen to test them, and the sections of R11 to R15 also give the result of their first run.
-R16 to R25 and R27 were missed at first, and the probes were then widened. R26 was found by a generated script.
+The probes were developed until they found these bugs, so this is a regression test, and does not predict what they find in another library.
 
 | case | library | broken | fixed | seconds | result |
 | --- | --- | --- | --- | --- | --- |
 `
 
-// casesPage returns results/real-bugs.md.
+// casesPage returns the results as Markdown.
 func casesPage(results []caseResult, s stamp, quick bool) string {
 	var table, sections strings.Builder
 	command, scope := "`go run ./tools/scorecard -real-bugs`", "The broken version gets all probes, and the fixed one those that show the bug."
@@ -177,9 +174,6 @@ func (r caseResult) writeSection(b *strings.Builder) {
 		flags += " --ttl " + r.TTL
 	}
 	fmt.Fprintf(b, "\nShown by `%s`.\n", flags)
-	if r.First != "" {
-		fmt.Fprintf(b, "\nBefore any change: %s\n", r.First)
-	}
 	fmt.Fprintf(b, "\n| finding | probe in %s | probe in %s | cause |\n| --- | --- | --- | --- |\n", r.Broken, cmp.Or(r.Fixed.String(), "no fixed version"))
 	var listed []string
 	for _, f := range slices.Concat(r.inBroken.Findings, r.inFixed.Findings) {

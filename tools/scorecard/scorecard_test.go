@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"html"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -19,7 +18,7 @@ func TestPagesMatchResults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := c.files(root)
+	files, err := c.files()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,9 +42,8 @@ func TestPagesMatchResults(t *testing.T) {
 			t.Errorf("%s: violations: %s", r.ID, r.Verdict())
 		}
 		for _, u := range r.WithoutScript() {
-			if !strings.Contains(string(files["results/scorecard.md"]), "**No script:** "+u.Title) ||
-				!strings.Contains(html.UnescapeString(string(files["results/scorecard.html"])), "No script:</b> "+u.Title) {
-				t.Errorf("%s: a page does not show that %s has no script", r.ID, u.ID)
+			if !strings.Contains(string(files["results/scorecard.md"]), "**No script:** "+u.Title) {
+				t.Errorf("%s: the page does not show that %s has no script", r.ID, u.ID)
 			}
 		}
 	}
@@ -63,14 +61,14 @@ func TestBugsHaveEvidence(t *testing.T) {
 					t.Errorf("%s: %q is not the exact kind of a finding", l.ID, kind)
 				}
 			}
-			if b.Status != undocumented && b.Source == "" {
+			if (b.Status == reported || b.Status == documented) && b.Source == "" {
 				t.Errorf("%s: %q is %s, but has no source", l.ID, b.Title, b.Status)
 			}
-			report, err := os.ReadFile(filepath.Join(root, "results", "bug-reports", b.Report))
-			if err != nil {
+			if b.Status == fixed && b.Report == "" {
+				continue
+			}
+			if _, err := os.ReadFile(filepath.Join(root, "results", "bug-reports", b.Report)); err != nil {
 				t.Errorf("%s: %q has no report: %v", l.ID, b.Title, err)
-			} else if strings.Contains(string(report), "**Withdrawn.**") != b.Withdrawn {
-				t.Errorf("%s: the row and %s disagree about whether the report is withdrawn", l.ID, b.Report)
 			}
 		}
 	}
@@ -146,7 +144,7 @@ func TestWhichFindingsAreConfirmed(t *testing.T) {
 			Probe: &probeResult{Findings: []finding{c.found}},
 			Bugs:  []bug{{Findings: []string{c.listed}, Script: "s", Status: reported}}, Reproduced: map[string]string{"s": "stuck"},
 		}
-		if (len(r.Found()) == 1) != c.want || (len(r.WithoutScript()) == 0) != c.want {
+		if (len(r.Confirmed()) == 1) != c.want || (len(r.WithoutScript()) == 0) != c.want {
 			t.Errorf("%s and %v: got %q", c.listed, c.found.kinds(), r.Verdict())
 		}
 	}
@@ -203,26 +201,34 @@ func TestRecheckNeedsEachBugAsViolation(t *testing.T) {
 	}
 }
 
-func TestHeadline(t *testing.T) {
-	withBug := func(library string, s status, found string) *row {
-		return &row{
-			Package: library, Probe: &probeResult{Findings: []finding{{ID: found}}},
-			Bugs: []bug{{Findings: []string{"a"}, Script: "s", Status: s}}, Reproduced: map[string]string{"s": "two holders"},
+func TestOutdatedRunShowsOnlyConfirmedBugs(t *testing.T) {
+	for _, outdated := range []bool{false, true} {
+		c := card{Rows: []*row{
+			{
+				ID: "broken", Bugs: []bug{{Title: "confirmed bug", Findings: []string{"a"}, Script: "s", Status: reported}},
+				Reproduced: map[string]string{"s": "two holders"},
+				Probe: &probeResult{Outdated: outdated, Verdict: "violation", Planned: 77, Findings: []finding{
+					{ID: "a", Title: "confirmed story"}, {ID: "b", Title: "doubtful story"}, {ID: "c", Title: "some warning", Warning: true},
+				}},
+			},
+			{ID: "passing", Probe: &probeResult{Outdated: outdated, Verdict: "ok"}},
+		}}
+		files, err := c.files()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	application := withBug("application", reported, "a")
-	application.Application = true
-	withdrawn := withBug("withdrawn", reported, "a")
-	withdrawn.Bugs[0].Withdrawn = true
-	c := card{Rows: []*row{
-		withdrawn, withBug("fixed", fixed, "a"), withBug("twice", fixed, "a"),
-		withBug("twice", reported, "a"), withBug("twice", undocumented, "a"), withBug("twice", undocumented, "other"),
-		withBug("documented", documented, "a"), withBug("missed", reported, "other"),
-		{Package: "passed", Probe: &probeResult{Verdict: "ok"}}, application,
-	}}
-	const want = "The probes found a confirmed bug in 3 of 6 published lock libraries (2 since fixed), and missed a known one in 1 more."
-	if got := c.Headline(); got != want {
-		t.Errorf("got %q, want %q", got, want)
+		shown := string(files["results/scorecard.md"]) + string(files[rowsDir+"/broken.txt"])
+		for text, want := range map[string]bool{
+			"confirmed bug": true, "confirmed story": true,
+			"doubtful story": !outdated, "some warning": !outdated, "77 probes": !outdated, "## passing": !outdated,
+		} {
+			if strings.Contains(shown, text) != want {
+				t.Errorf("outdated %t: shows %q: %t", outdated, text, !want)
+			}
+		}
+		if c.Rows[1].has("probe") == outdated {
+			t.Errorf("outdated %t: the next run probes the row again: %t", outdated, !outdated)
+		}
 	}
 }
 
@@ -230,7 +236,7 @@ func TestLoadDropsResultsOfAnotherVersion(t *testing.T) {
 	newer := allLocks()[0]
 	newer.Version.Number += ".1"
 	c, err := load(root, []lock{newer, allLocks()[1]})
-	if err != nil || c.Rows[0].Probe != nil || c.Rows[0].Acquire != nil || c.Rows[1].Probe == nil {
+	if err != nil || c.Rows[0].Probe != nil || c.Rows[0].Reproduced != nil || c.Rows[1].Probe == nil {
 		t.Errorf("got %+v, %v", c, err)
 	}
 }
@@ -243,11 +249,12 @@ func TestChangedAdapterIsMeasuredAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := c.Rows[0]
-	if !r.has("probe") {
-		t.Error("writing the pages drops the result")
+	if r.Probe == nil {
+		t.Error("writing the page drops the result")
 	}
+	r.Acquire, r.Failover = &timing{}, &timing{}
 	r.begin()
-	if r.has("probe") || r.has("bench") {
+	if r.Probe != nil || r.has("bench") {
 		t.Errorf("the next run keeps %+v", r)
 	}
 	r.Probe = &probeResult{}
@@ -282,7 +289,7 @@ func TestUnconfirmedFindingIsNoViolation(t *testing.T) {
 		t.Errorf("got %q and %d unconfirmed findings, want %q and 1", got, len(r.Unconfirmed()), want)
 	}
 	r.Bugs, r.Reproduced = []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, map[string]string{"s": "stuck"}
-	if len(r.Found()) > 0 {
+	if len(r.Confirmed()) > 0 {
 		t.Errorf("the row counts it as found: %s", r.Verdict())
 	}
 	if (caseResult{Want: []string{"a"}, inBroken: p, inFixed: runWith()}).check() == nil {
@@ -318,10 +325,10 @@ func TestAdaptersAddNoDeadline(t *testing.T) {
 	}
 }
 
-func TestTableMarksTimeOfOverloadedHost(t *testing.T) {
-	for overloaded, want := range map[bool]string{false: "1s", true: "1s (overloaded host)"} {
-		if got := (&timing{Median: 1e9, Overloaded: overloaded}).P50(); got != want {
-			t.Errorf("got %q, want %q", got, want)
+func TestPageMarksTimeOfOverloadedHost(t *testing.T) {
+	for _, overloaded := range []bool{false, true} {
+		if got := (&timing{Median: 1e9, Overloaded: overloaded}).Details(); strings.Contains(got, "overloaded") != overloaded {
+			t.Errorf("overloaded %t: got %q", overloaded, got)
 		}
 	}
 }

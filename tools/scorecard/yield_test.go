@@ -12,7 +12,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -142,22 +141,17 @@ func (r record) addScorecard(t *testing.T) {
 	}
 }
 
-// addCases adds the violations by which the bugs of cases.yaml were found. Their page has the probes.
+// addCases adds the violations by which the bugs of cases.yaml were found. A line has the case, the kind of
+// the finding, and the probe.
 func (r record) addCases(t *testing.T) {
-	found := regexp.MustCompile("(?m)^\\| `([^`]+)`: ([^|]+) \\| `([^`]+)` \\|.*\\*\\*the bug of this case\\*\\*")
-	sections := strings.Split(readText(t, "results/real-bugs.md"), "\n## ")
+	recorded := readText(t, "tools/scorecard/testdata/cases.tsv")
 	for _, b := range allCases() {
-		i := slices.IndexFunc(sections, func(s string) bool { return strings.HasPrefix(s, b.ID+":") })
-		if i < 0 || b.Warning || len(b.Want) == 0 {
-			continue
-		}
-		rows := found.FindAllStringSubmatch(sections[i], -1)
-		if len(rows) == 0 {
-			t.Errorf("no probe was found for the case %s", b.ID)
-		}
-		for _, m := range rows {
-			wanted := slices.IndexFunc(b.Want, func(pattern string) bool { return matches(pattern, m[1]) })
-			r.add(fmt.Sprint(b.ID, " ", wanted), m[1], m[3])
+		for line := range strings.Lines(recorded) {
+			columns := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+			if columns[0] == b.ID && !b.Warning {
+				wanted := slices.IndexFunc(b.Want, func(pattern string) bool { return matches(pattern, columns[1]) })
+				r.add(fmt.Sprint(b.ID, " ", wanted), columns[1], columns[2])
+			}
 		}
 	}
 }
@@ -177,7 +171,7 @@ func (r record) addVerdicts(t *testing.T) {
 	}
 }
 
-// addBlind adds the bugs of the blind tests of 2026-12-31 and 2027-01-02 whose probes are known. A line has the
+// addBlind adds the bugs of blind tests whose programs are not in this repository. A line has the
 // program, the ID of the finding or its beginning, and the probe.
 func (r record) addBlind(t *testing.T) {
 	for line := range strings.Lines(readText(t, "tools/scorecard/testdata/blind.tsv")) {

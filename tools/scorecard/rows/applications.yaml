@@ -64,17 +64,15 @@
         lock "will be held until etcdctl is terminated". 3.4.16 is from 2021; the script shows the same with etcdctl
         3.7.5.
       report: etcdctl-command-goes-on.md
-    - title: A waiter whose session has expired starts its command without the lock (fixed since)
+    - title: A waiter whose session has expired starts its command without the lock
       findings: [standby/paused/late-work]
       cause: '`Mutex.Lock` returns when all older keys are gone, and does not check that its own key still exists.'
       script: expired_waiter.py
-      status: reported
+      status: fixed
       source: https://github.com/etcd-io/etcd/pull/11408
       note: >-
         That pull request added the check in 2019, but 3.4.16, the newest release on conda-forge, does not have it. The
         script does not show the bug with etcdctl 3.7.5.
-      report: etcdctl-expired-waiter.md
-      withdrawn: true
     - title: The command runs on if etcdctl alone is killed
       findings: [leader/orphaned/late-work]
       cause: >-

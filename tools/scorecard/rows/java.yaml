@@ -16,11 +16,9 @@
         When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as
         the client lives.
       script: ../redisson/InterruptedLock.java
-      status: reported
+      status: fixed
       source: https://github.com/redisson/redisson/issues/7272
       note: Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714. The script does not show it with 4.9.0.
-      report: redisson-interrupted-lock.md
-      withdrawn: true
     - title: One silent connection stalls the renewal of the client's other locks
       findings: [retry/any/lease-lost]
       cause: >-
@@ -47,23 +45,19 @@
         When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as
         the client lives.
       script: ../redisson/InterruptedLock.java
-      status: reported
+      status: fixed
       source: https://github.com/redisson/redisson/issues/7272
       note: Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714. The script does not show it with 4.9.0.
-      report: redisson-interrupted-lock.md
-      withdrawn: true
     - title: Releasing a read lock stops the renewal of the write lock
       findings: [A.acquire+A.read-in-write+A.leave/no-fault/lease-lost, A.acquire+A.read-in-write+A.leave/no-fault/two-holders]
       cause: >-
         `RedissonReadLock.cancelExpirationRenewal` also cancels the watchdog for exclusive locks of that name and
         thread. If a writer takes and releases the read lock, its write lock expires. No fault is needed.
       script: WriteThenRead.java
-      status: undocumented
+      status: fixed
       note: >-
         Not in the manual's section on the lock, or the issues that a search for its watchdog found. Issue 4217 was the
         reverse case, in a downgrade. The script does not show it with 4.9.0.
-      report: redisson-write-then-read.md
-      withdrawn: true
 
 - id: dynamodb-lock-client
   title: Amazon DynamoDB Lock Client
