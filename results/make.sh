@@ -41,7 +41,7 @@ headline() {
 # The reference lock on three stores, under faults
 
 This is the output of \`$command\` on $(date +%F), at commit $(git rev-parse --short=8 HEAD).
-It took $(($(date +%s) - begun)) s on $(nproc) cores, which the clients and the server share. \`results/make.sh headline\` writes this page.
+It took $(($(date +%s) - begun)) s on $(nproc) cores ($(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)), which the clients and the server share. \`results/make.sh headline\` writes this page.
 [recompute.py](recompute.py) computes every figure again from the samples below, and uses none of Lockproof's code.
 
 \`\`\`text

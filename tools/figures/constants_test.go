@@ -7,7 +7,7 @@ import (
 )
 
 // A figure is a number in a guide, and the line of Go from which it comes. The guides give no measurements:
-// those are in results/, with their dates.
+// those are in results/, with their commits.
 type figure struct{ guide, phrase, dir, source string }
 
 var figures = []figure{

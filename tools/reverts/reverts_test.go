@@ -44,15 +44,7 @@ func patched(t *testing.T) map[string]string {
 	return files
 }
 
-func TestRevertsMatchCodeAndTrackRecord(t *testing.T) {
-	patched(t)
-	record := read(t, "../../results/track-record.md")
-	for _, r := range reverts {
-		if !strings.Contains(record, "`"+r.test+"`") {
-			t.Errorf("the track record does not name %s", r.test)
-		}
-	}
-}
+func TestRevertsMatchCode(t *testing.T) { patched(t) }
 
 func TestRevertsAreCaught(t *testing.T) {
 	slow.Test(t)

@@ -4,7 +4,7 @@ package reverts
 // is true while the fix is undone.
 type edits map[string]string
 
-// reverts put back the bugs of results/track-record.md. Files are relative to lock/.
+// reverts put back bugs that the lock has had, each with the test that must catch it. Files are relative to lock/.
 var reverts = []struct {
 	name, test, file string
 	edits            edits

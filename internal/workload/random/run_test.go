@@ -174,8 +174,8 @@ func TestRunParams(t *testing.T) {
 	}
 }
 
-// TestFalseAlarmRegressions runs scenarios in which a checker once raised a false alarm; see
-// results/track-record.md. Bugs of the lock have scripted tests instead (tools/reverts).
+// TestFalseAlarmRegressions runs scenarios in which a checker once raised a false alarm.
+// Bugs of the lock have scripted tests instead (tools/reverts).
 func TestFalseAlarmRegressions(t *testing.T) {
 	files, err := filepath.Glob("testdata/regressions/*.json")
 	if err != nil || len(files) == 0 {
