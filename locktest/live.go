@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/search"
@@ -43,17 +44,34 @@ func (c *config) runLive(t *testing.T, subject subjects.Subject, faults string) 
 	if needsLongHolds {
 		base.Workload.HoldMax = 4 * base.TTL
 	}
+	c.runLiveSeeds(t, subject, base)
+}
+
+// runLiveSeeds runs one seed after another, until one does not pass.
+func (c *config) runLiveSeeds(t *testing.T, subject subjects.Subject, base scenario.Scenario) {
+	t.Helper()
 	first, count, budget := c.seedRange(1)
 	start := time.Now()
-	for n := 0; n < count || count == 0 && (n == 0 || time.Since(start) < budget); n++ {
-		if !c.runLiveSeed(t, subject, base, first+uint64(n)) {
+	unfired := base.Plan
+	for n, more := 0, true; more; n++ {
+		r := c.runLiveSeed(t, subject, base, first+uint64(n))
+		section := report.Section{Summary: search.Summarize(r)}
+		misses := slices.DeleteFunc(r.Misses, func(m executor.Miss) bool { return !slices.Contains(unfired, m.Fault) })
+		unfired = nil
+		for _, m := range misses {
+			unfired = append(unfired, m.Fault)
+		}
+		if more = n+1 < count || count == 0 && time.Since(start) < budget; !more {
+			section.Misses = misses // until now, a later seed could have fired them
+		}
+		if !conclude(t, section) {
 			return
 		}
 	}
 }
 
-// runLiveSeed runs one seed and reports whether it passed.
-func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenario.Scenario, seed uint64) bool {
+// runLiveSeed runs one seed.
+func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenario.Scenario, seed uint64) *executor.Result {
 	t.Helper()
 	drawn := base
 	drawn.Seed = seed
@@ -68,5 +86,5 @@ func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenar
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
 	}
-	return conclude(t, report.Section{Summary: search.Summarize(r)})
+	return r
 }

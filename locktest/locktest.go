@@ -35,6 +35,7 @@ package locktest
 
 import (
 	"flag"
+	"fmt"
 	"runtime"
 	"slices"
 	"strings"
@@ -105,11 +106,26 @@ func (c *config) apply(t *testing.T, options []Option) {
 		t.Fatal(c.err)
 	case c.faults != nil && len(c.faults) == 0:
 		t.Fatal("locktest: the list passed to Faults is empty")
+	case c.planGiven && c.faults != nil && !slices.ContainsFunc(c.faults, func(name string) bool { return name != probeSubtest }):
+		t.Fatal("locktest: Plan applies to random runs, but Faults selects only the probes")
 	case c.backendName == "":
 		t.Fatal("locktest: On: the backend has no name")
 	case c.backend == nil && !scenario.Simulated(c.backendName):
-		c.backend = new(linked.Find(t, c.backendName))
+		c.backend = new(linked.Find(needsServer{t}, c.backendName))
 	}
+}
+
+// needsServer is a test that fails where a missing server would skip it, because go test prints "ok"
+// for a skipped test.
+type needsServer struct{ *testing.T }
+
+// Skip skips the test only with -short.
+func (t needsServer) Skip(args ...any) {
+	t.Helper()
+	if testing.Short() {
+		t.T.Skip(args...)
+	}
+	t.Fatal(fmt.Sprint(args...) + "\ngo test -short skips a test whose server is missing")
 }
 
 // run runs the subtests.
@@ -228,8 +244,8 @@ func (c *config) simulate(t *testing.T, subject subjects.Subject, faults string)
 	case len(sum.Failures) > 0:
 		conclude(t, report.Section{Result: shrink(t, subject, sum.Failures[0])})
 	case *seedFlag != 0: // one seed need not cover all that many must
-		conclude(t, report.Section{Result: sum.Sample})
+		conclude(t, report.Section{Result: sum.Sample, Misses: sum.Misses})
 	default:
-		conclude(t, report.Section{Summary: sum})
+		conclude(t, report.Section{Summary: sum, Misses: sum.Misses})
 	}
 }

@@ -33,6 +33,8 @@ type config struct {
 	workloadEdits []func(*scenario.Workload)
 	// holdGiven is set if an option has chosen the longest hold.
 	holdGiven bool
+	// planGiven is set by Plan.
+	planGiven bool
 
 	// ofStore is set by Backend. Its test prints its progress even without -v, and ends at its first failure.
 	// It leaves shared mode to the random runs, because the scripts with readers test the lock more than the store.
@@ -102,9 +104,9 @@ func Baseline(path string) Option { return func(c *config) { c.baseline = path }
 //	import _ "github.com/lockproof/lockproof/testbed"     // for a lock with its own client library
 //	import _ "github.com/lockproof/lockproof/testbed/sdk" // also for a lock that uses Env.Store
 //
-// Each run starts and stops its own server. If the server is not installed, the test is skipped
-// with a message that says how to get it. The test fails instead if the environment variable
-// LOCKPROOF_REQUIRE lists the backend or its server.
+// Each run starts and stops its own server. If the server is not installed, the test fails
+// with a message that says how to get it. With -short it is skipped instead, unless the environment
+// variable LOCKPROOF_REQUIRE lists the backend or its server.
 //
 // The default subtests are "probe", "none" and "all", which means all faults that can be injected
 // into this lock on this backend. Naming a fault that cannot be injected fails the test.
@@ -212,9 +214,18 @@ func Workload(name, value string) Option {
 // Plan gives every random run these faults, instead of faults that are drawn from its seed. The
 // target of a fault is the index of a client, and every fault must end within [Duration]. With a
 // plan, the probes run only if [Faults] selects them.
+//
+// Each fault must fire in at least one seed of each subtest. If it does not, the test fails, and
+// lists the requests that the fault's target sent.
 func Plan(plan fault.Plan) Option {
 	if len(plan) == 0 {
 		return invalid(`Plan: the plan is empty; for runs without faults, use Faults("none")`)
 	}
-	return edit(func(s *scenario.Scenario) { s.Plan = plan })
+	return func(c *config) {
+		if c.planGiven {
+			invalid("Plan is given twice, so the faults of the first would never fire; join the plans")(c)
+		}
+		c.planGiven = true
+		edit(func(s *scenario.Scenario) { s.Plan = plan })(c)
+	}
 }

@@ -67,6 +67,8 @@ type Result struct {
 	Oracle call.OracleChecks
 	// Firings are the faults that fired, with the times at which they began and ended.
 	Firings []sim.Firing
+	// Misses are the faults of a random run's plan that never fired, if the run was asked to list them.
+	Misses []Miss
 	// Stuck is set if a simulated subject looped forever, or blocked outside the simulator's
 	// control. The text describes what happened, and includes the stacks of the subject's
 	// goroutines.

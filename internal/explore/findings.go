@@ -316,12 +316,27 @@ func (e *engine) summarize() *Summary {
 	}
 
 	e.addFacts(s)
+	s.Incomplete = cmp.Or(s.Incomplete, e.unreachedName())
 	if e.Strict {
 		for _, r := range s.Probes {
 			makeStrict(r)
 		}
 	}
 	return s
+}
+
+// unreachedName describes the first name in Config.Only whose probes have all missed their requests, or returns "".
+// The user has asked for that fault, so the other probes cannot make up for it.
+func (e *engine) unreachedName() string {
+	for _, name := range e.Only {
+		named := filter(e.selected(), func(x *entry) bool { return workload.Matches(x.Probe(), name) })
+		mayHaveFired := func(x *entry) bool { return x.Result() == nil || x.Result().Outcome.Status != executor.ProbeNotReached }
+		if len(named) > 0 && !slices.ContainsFunc(named, mayHaveFired) {
+			r := named[0].Result()
+			return fmt.Sprintf("the fault of %s never fired: %s; %s", name, r.Outcome.Reason, r.VictimTraffic())
+		}
+	}
+	return ""
 }
 
 // addFacts completes the facts of the run, and copies them to s.

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/library"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -344,5 +345,22 @@ func TestFaultThatProtocolLacksIsNotTested(t *testing.T) {
 	s := e.summarize()
 	if s.Count(executor.ProbeNotReached) != 1 || s.Planned != 1 || len(s.NotTested) != 1 || s.NotTested[0].What != "error-reply at COMMIT" {
 		t.Errorf("%d of %d probes were not reached; not tested: %v", s.Count(executor.ProbeNotReached), s.Planned, s.NotTested)
+	}
+}
+
+func TestNamedProbeMustFire(t *testing.T) {
+	for only, want := range map[string]verdict.Status{"acquire/": verdict.OK, "lose-reply": verdict.Unknown} {
+		e := testEngine()
+		e.Only = []string{"error-reply", only}
+		for effect, status := range map[fault.Effect]executor.ProbeStatus{fault.ErrorReply: executor.ProbeOK, fault.LoseReply: executor.ProbeNotReached} {
+			r := e.resultOf(script.Probe{Script: "A.acquire", Point: script.Point{Step: "acquire", Index: 1}, Fault: fault.Fault{Effect: effect}})
+			r.Outcome.Status, r.Requests = status, []wire.Request{{Op: "Get"}}
+			e.addResult(r)
+			e.add(*r.Scenario.Probe).optional = false
+		}
+		got, why := e.summarize().Verdict()
+		if got != want || got != verdict.OK && (!strings.Contains(why, "lose-reply never fired") || !strings.Contains(why, "Get x1")) {
+			t.Errorf("%s: %s: %s", only, got, why)
+		}
 	}
 }

@@ -54,8 +54,10 @@ func probeView(r *executor.Result) *view {
 		v.Verdict = verdict.Violation
 	case r.Interrupted:
 		v.Verdict, v.Warnings = verdict.Unknown, []string{"interrupted"}
-	case status == executor.ProbeUnknown || status == executor.ProbeNotReached:
+	case status == executor.ProbeUnknown:
 		v.Verdict, v.Warnings = verdict.Unknown, []string{clauses(string(status), r.Outcome.Reason)}
+	case status == executor.ProbeNotReached:
+		v.Verdict, v.Warnings = verdict.Unknown, []string{clauses(string(status), r.Outcome.Reason, r.VictimTraffic())}
 	}
 	for _, s := range r.Verdict.Symptoms {
 		if s.Undecided && s.Detail != r.Outcome.Reason {

@@ -28,6 +28,8 @@ type Section struct {
 	// Mismatch describes how a replay differs from its recording. If it is set, the
 	// verdict is unknown, because this is not the run that was requested.
 	Mismatch string
+	// Misses has the faults that the user wrote down and that never fired. With any, the verdict is not ok.
+	Misses []executor.Miss
 	// NotTested lists requested faults that could not be injected, with the reason.
 	NotTested []string
 	// Repeat is the command that runs the same seeds again. It is set if the first was drawn at random.
@@ -113,6 +115,12 @@ func (s Section) view() *view {
 		v = probeView(s.Result)
 	case s.Result != nil:
 		v = runView(s.Result)
+	}
+	for _, m := range s.Misses {
+		v.Warnings = append(v.Warnings, `The fault "`+m.Fault.String()+`" never fired: `+m.Instead+".")
+	}
+	if len(s.Misses) > 0 && v.Verdict == verdict.OK {
+		v.Verdict, v.Outcome = verdict.Unknown, "no violation, but that proves nothing: a planned fault never fired"
 	}
 	if s.Mismatch != "" {
 		v.Verdict, v.Outcome = verdict.Unknown, "this is not the run that was recorded: "+s.Mismatch

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/races"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/report"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/random"
 )
 
@@ -40,6 +42,8 @@ input.
 A simulated run is repeated exactly. If its trace hash or history differs from
 the recording, replay shows where and exits with code 2. A live run cannot be
 repeated exactly; replay runs the same scenario again.
+
+A fault that you have written into a scenario must fire, or the exit code is 2.
 
 The replay of a probe prints its steps, and exits with 0 for a limitation.
 
@@ -108,6 +112,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	if r.Outcome == nil {
 		section = report.Section{Summary: search.Summarize(r)}
 	}
+	section.Misses = writtenMisses(subject, s, r)
 	var note string
 	note, section.Mismatch = compareRecording(recorded, r)
 	err = out.finish([]report.Section{section})
@@ -116,6 +121,15 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the subject's program has changed since this run was recorded")
 	}
 	return err
+}
+
+// writtenMisses returns the faults that never fired in r, a run of s, apart from those that were drawn at random.
+func writtenMisses(subject subjects.Subject, s scenario.Scenario, r *executor.Result) []executor.Miss {
+	if len(r.Misses) == 0 {
+		return nil
+	}
+	drawn := s.Drawn(subject)
+	return slices.DeleteFunc(slices.Clone(r.Misses), func(m executor.Miss) bool { return slices.Contains(drawn, m.Fault) })
 }
 
 // replayProgress returns the progress of a replay that begins now. A probe has no set length, so only its

@@ -114,6 +114,19 @@ func (s Scenario) Seeded(subject subjects.Subject) bool {
 	return err == nil && reflect.DeepEqual(drawn, s)
 }
 
+// Drawn returns the faults that the seed of s gives, at the times at which s would have them. Any other fault
+// in s.Plan was put there by a user.
+func (s Scenario) Drawn(subject subjects.Subject) fault.Plan {
+	drawn, err := s.Draw(subject, s.Seed, s.ClockRatePPM)
+	switch {
+	case err != nil:
+		return nil // no plan can be drawn with these settings
+	case s.Prologue != nil && drawn.Prologue != nil:
+		return delayed(drawn.Plan, (s.Prologue.HoldAt - drawn.Prologue.HoldAt).D())
+	}
+	return drawn.Plan
+}
+
 // WithVariant returns s with s.World drawn from the seed. It returns s unchanged if s.World is
 // already set or the backend is not the simulator.
 func (s Scenario) WithVariant(subject subjects.Subject) Scenario {

@@ -276,7 +276,7 @@ func (cp *Campaign) runSeed(ctx context.Context, n int) (*executor.Result, error
 	if err != nil {
 		return nil, err
 	}
-	runner := random.Runner{StuckAfter: cp.stuckAfter, Backends: cp.Backends}
+	runner := random.Runner{StuckAfter: cp.stuckAfter, Backends: cp.Backends, ListMisses: cp.FixedPlan}
 	r, err := runner.Run(ctx, cp.Subject, s)
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)

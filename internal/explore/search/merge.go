@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/linearizability"
@@ -51,13 +52,15 @@ type ShardResult struct {
 	// runs has the complete results of the runs that a summary may show, keyed by seed. It is not
 	// part of the JSON.
 	runs map[uint64]*executor.Result
+	// misses counts the runs in which each fault of a fixed plan did not fire. A sweep has no such plan.
+	misses map[fault.Fault]int
 }
 
 // NewShardResult returns an empty result, to which other results can be added. A result needs
 // little memory even for a long campaign: it stores one trace hash for each seed, and otherwise grows
 // only with the number of runs that did not pass.
 func NewShardResult() *ShardResult {
-	return &ShardResult{Hashes: map[int]uint64{}, runs: map[uint64]*executor.Result{}}
+	return &ShardResult{Hashes: map[int]uint64{}, runs: map[uint64]*executor.Result{}, misses: map[fault.Fault]int{}}
 }
 
 // Failures returns the first few failing runs. p must come directly from [Campaign.RunShard], because
@@ -79,6 +82,9 @@ func (p *ShardResult) record(n int, r *executor.Result) {
 	p.Coverage.Add(withoutDurations(r.Coverage))
 	p.Latencies.merge(new(LatenciesOf(&r.Coverage)))
 	addCounters(&p.Counters, r.Counters)
+	for _, m := range r.Misses {
+		p.misses[m.Fault]++
+	}
 	switch r.Verdict.Verdict {
 	case verdict.Violation:
 		p.Failed = append(p.Failed, seed)
@@ -175,6 +181,9 @@ func worse(b, a propertyResult) bool {
 func (p *ShardResult) Add(o *ShardResult) {
 	maps.Copy(p.Hashes, o.Hashes)
 	maps.Copy(p.runs, o.runs)
+	for f, runs := range o.misses {
+		p.misses[f] += runs
+	}
 	p.Stuck = append(p.Stuck, o.Stuck...)
 	p.Failed = append(p.Failed, o.Failed...)
 	p.Undecided = append(p.Undecided, o.Undecided...)
@@ -256,6 +265,9 @@ func (p *ShardResult) summary(first scenario.Scenario) *Summary {
 	for _, m := range p.Mechanisms {
 		m.Run = p.runs[m.First]
 		s.Mechanisms = append(s.Mechanisms, m)
+	}
+	if s.Sample != nil {
+		s.Misses = slices.DeleteFunc(slices.Clone(s.Sample.Misses), func(m executor.Miss) bool { return p.misses[m.Fault] < s.Seeds })
 	}
 	for _, p := range p.Properties {
 		s.Properties = append(s.Properties, p.Property)

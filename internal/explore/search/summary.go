@@ -63,6 +63,9 @@ type Summary struct {
 	// Vacuous is the reason why the runs prove nothing although they found no violation, such as
 	// "the lock was never granted". It is "" if there is no such reason.
 	Vacuous string
+	// Misses has the faults of a campaign with FixedPlan that fired in none of the runs. They do not
+	// affect Verdict.
+	Misses []executor.Miss
 	// Interrupted reports that the context ended before all seeds had run. The verdict is then
 	// never ok.
 	Interrupted bool

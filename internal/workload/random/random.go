@@ -39,6 +39,7 @@ func RunIn(ctx context.Context, lab *executor.Lab, subject subjects.Subject, s s
 
 func (rn Runner) runAndExplain(ctx context.Context, subject subjects.Subject, s scenario.Scenario) (*executor.Result, error) {
 	watch := stopwatch.Start()
+	rn.ListMisses = true
 	r, err := rn.Run(ctx, subject, s)
 	if err != nil {
 		return nil, err
@@ -93,6 +94,8 @@ type Runner struct {
 	// checker (world.LogOutline). A live run logs its requests in full whether or not LogRequests is
 	// set.
 	LogRequests bool
+	// ListMisses makes a result have Misses.
+	ListMisses bool
 
 	// shared, if not nil, plays the run, in place of a Lab for that run alone.
 	shared *executor.Lab
@@ -141,6 +144,9 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 		ctx = context.WithoutCancel(ctx)
 	}
 	r := o.result
+	if rn.ListMisses && !r.Interrupted && r.Stuck == "" {
+		r.Misses = r.FindMisses(s.Plan, o.delay)
+	}
 	if !rn.LogRequests && scenario.Simulated(s.Backend) {
 		r.Requests = nil // an outline is of no use to a report
 	}
@@ -155,6 +161,8 @@ type orchestrator struct {
 	generator
 	// sharesServer is set if other runs use the same namespace, so that the locks need unique names.
 	sharesServer bool
+	// delay is how much later than planned the faults were injected.
+	delay time.Duration
 	// result is the recorded run, or nil until the run has ended.
 	result *executor.Result
 	// facts are what the simulator or the live world saw beyond the history, such as the store's
@@ -200,6 +208,7 @@ func (o *orchestrator) play(d *executor.Driver) error {
 	for client := started; client < s.Clients; client++ {
 		d.Always(client, o.work)
 	}
+	o.delay = delay
 	healed := d.PlayPlan(delay)
 	// Let the clients go on for the final time without faults. The condition is never true, so
 	// Await acts as a sleep. Unlike a plain sleep, it lasts longer by any time in which the host
