@@ -1,6 +1,7 @@
 package safefile
 
 import (
+	"bufio"
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
@@ -8,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
+	"regexp"
 )
 
 // ErrNotRegular is the error of Open for anything but a regular file.
@@ -51,6 +54,16 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return b, nil
+}
+
+// Matches reports whether path is a regular file in whose first megabyte pattern has a match.
+func Matches(path string, pattern *regexp.Regexp) bool {
+	f, size, err := openSized(path, math.MaxInt64)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return pattern.MatchReader(bufio.NewReader(io.LimitReader(f, min(size, 1<<20))))
 }
 
 // Digest returns the SHA-256, in hex, of a regular file of at most limit bytes.

@@ -78,8 +78,13 @@ func Same(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
-// Create opens a file and keeps its contents until the first Write, so that an older
-// result is not lost if there is no new one. Two flags cannot name the same file, and
+// Among reports whether the file at path is one of the others, or is a directory with one of them in or below it.
+func Among(path string, others []string) bool {
+	return slices.ContainsFunc(others, func(other string) bool { return Same(path, other) || inside(other, path) })
+}
+
+// Create opens a file and keeps its contents until the first Write, because it may yet
+// turn out to be an input. Two flags cannot name the same file, and
 // a named pipe must have a reader, because opening it would block forever otherwise.
 // The error names the flag. The set must be closed even after an error.
 func (s *Set) Create(flag, path string) (*File, error) {

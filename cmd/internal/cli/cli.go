@@ -2,7 +2,8 @@
 // version information. Begin with [Main] and [Run], and with [Status] for progress.
 //
 // The first signal cancels the running command, and a second one kills the process. A
-// failed write to standard output is an error in every command.
+// failed write to standard output is an error in every command. An output that is defined with
+// [OutputVar] never keeps the result of an earlier command.
 package cli
 
 import (

@@ -39,8 +39,14 @@ func runContext(ctx context.Context, root *cobra.Command, args []string, stdout,
 	root.SetOut(out)
 	root.SetErr(status.Stderr())
 	Prepare(root) // after SetOut: the completion command keeps the writer it finds
-	err := root.ExecuteContext(status.Context(ctx))
+	notes, err := withdrawResults(root, args)
+	if err == nil {
+		err = root.ExecuteContext(status.Context(ctx))
+	}
 	status.Stop()
+	for _, note := range notes {
+		fmt.Fprintln(stderr, root.Name()+":", Line(note))
+	}
 	if h, ok := errors.AsType[*HandOverError](err); ok {
 		err = h.exec(append([]string{root.Name()}, args...)...)
 	}

@@ -46,7 +46,7 @@ with their stories. It uses no baseline. A history alone lacks the requests.`,
 	}
 	fl := cmd.Flags()
 	fl.StringArrayVar(&set, "set", nil, "override a `NAME=VALUE` of the header, such as ttl=10s or promises.tokens=true; may be repeated")
-	fl.StringVar(&o.html, "html", "", "write the HTML report to this file, - for standard output")
+	resultVar(fl, &o.html, "html", "the HTML report")
 	o.registerResults(fl)
 	return cmd
 }

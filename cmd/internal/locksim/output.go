@@ -38,15 +38,29 @@ type outputFlags struct {
 }
 
 func (f *outputFlags) register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.dir, "out", "", "run folder to write (default runs/SUBJECT-BACKEND-SEED)")
+	cli.OutputVar(fl, &f.dir, "out", "run folder to write (default runs/SUBJECT-BACKEND-SEED)", setAside)
 	f.registerResults(fl)
 }
 
 // registerResults registers all flags but --out, for a command without a run folder.
 func (f *outputFlags) registerResults(fl *pflag.FlagSet) {
-	fl.StringVar(&f.json, "json", "", "write the result as JSON to this file, - for standard output")
-	fl.StringVar(&f.junit, "junit", "", "write the result as JUnit XML to this file, - for standard output")
+	resultVar(fl, &f.json, "json", "the result as JSON")
+	resultVar(fl, &f.junit, "junit", "the result as JUnit XML")
 	fl.BoolVarP(&f.verbose, "verbose", "v", false, "print the details of every property, all counts and latencies, and more failures")
+}
+
+// resultVar defines a flag that names a file to which to write something.
+func resultVar(fl *pflag.FlagSet, path *string, name, what string) {
+	cli.OutputVar(fl, path, name, "write "+what+" to this file, - for standard output", cli.EmptyFile(report.Written))
+}
+
+// setAside is the cli.Withdraw of --out. A run is kept, because it may be the only record of a rare failure.
+func setAside(dir string, inputs []string) (note string, err error) {
+	aside, err := report.SetAside(dir, inputs)
+	if aside != "" {
+		note = "moved the earlier run in " + dir + " to " + aside
+	}
+	return note, err
 }
 
 // output holds the destinations of a command's results. Files are opened up front, so that

@@ -259,8 +259,7 @@ func (f *probeFlags) open(cmd *cobra.Command, inputs ...string) (c explore.Confi
 
 // files returns the paths that may make up the subject.
 func (f *probeFlags) files() []string {
-	a := f.application
-	return slices.Concat(subjectFiles(f.subject, f.other), a.Command, strings.Fields(a.Setup), strings.Fields(a.Load))
+	return append(subjectFiles(f.subject, f.other), f.application.Files()...)
 }
 
 func (f *probeFlags) scenario() scenario.Scenario {

@@ -72,7 +72,8 @@ func sweepStartCommand() *cobra.Command {
 		Use:   "start",
 		Short: "Start or resume a sweep, and wait for its result",
 		Long: `Start queues the seeds, waits for the workers to run them, and reports like
-locksim run. If it is interrupted or killed, the same command resumes the sweep.
+locksim run. If it is interrupted or killed, the same command resumes the sweep,
+unless locksim or the files of the tested program have changed.
 A finished sweep is reported again until locksim sweep stop removes it.
 
 With --seed random, each start draws a new sweep, and prints the command that
@@ -266,8 +267,9 @@ of locksim. It may be killed at any time; its work then goes to another worker.
 
 For a sweep of probes, give it --probe and the same arguments of locksim probe.
 It runs only the program on its own command line, and refuses a sweep for
-another program, backend or ttl.`,
-		Example: "  locksim sweep worker --server nats://host --name nightly",
+another program, backend or ttl, or for other contents of the program's files.`,
+		Example:     "  locksim sweep worker --server nats://host --name nightly",
+		Annotations: map[string]string{cli.WritesNoResult: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !f.child {
 				return f.work(cmd.Context(), cmd)

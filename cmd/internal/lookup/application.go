@@ -103,6 +103,11 @@ func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
+// Files returns the words of the application's commands, any of which may name one of its files.
+func (f *ApplicationFlags) Files() []string {
+	return slices.Concat(f.Command, strings.Fields(f.Setup), strings.Fields(f.Load))
+}
+
 // Given reports whether there is a command.
 func (f *ApplicationFlags) Given() bool { return len(f.Command) > 0 }
 

@@ -44,26 +44,25 @@ func ScriptParams() testscript.Params {
 	}
 }
 
-// cmdExits runs a program and checks its exit code:
+// cmdExits runs a program and checks its exit code. There may be several, as for a benchmark
+// in real time, whose result is unknown on a busy host:
 //
-//	exits CODE PROGRAM [ARG...]
+//	exits CODE[,CODE...] PROGRAM [ARG...]
 func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE PROGRAM [ARG...]")
 	}
-	want, err := strconv.Atoi(args[0])
-	ts.Check(err)
-	wantExit(ts, want, args[1:])
+	wantExit(ts, args[0], args[1:])
 }
 
-func wantExit(ts *testscript.TestScript, want int, command []string) {
+func wantExit(ts *testscript.TestScript, want string, command []string) {
 	got, err := 0, ts.Exec(command[0], command[1:]...)
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
 		got, err = exit.ExitCode(), nil
 	}
 	ts.Check(err)
-	if got != want {
-		ts.Fatalf("exit code %d, want %d", got, want)
+	if !slices.Contains(strings.Split(want, ","), strconv.Itoa(got)) {
+		ts.Fatalf("exit code %d, want %s", got, want)
 	}
 }
 
@@ -78,7 +77,7 @@ func cmdRejects(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: rejects PROGRAM [ARG...] => TEXT...")
 	}
 	before := scriptFiles(ts)
-	wantExit(ts, 3, args[:arrow])
+	wantExit(ts, "3", args[:arrow])
 	stderr := WithoutProgress(ts.ReadFile("stderr"))
 	if ts.ReadFile("stdout") != "" || !regexp.MustCompile(`^`+args[0]+`: .*\n$`).MatchString(stderr) {
 		ts.Fatalf("want one line on standard error and no other output")
