@@ -15,8 +15,8 @@ import (
 // that no setting meets.
 const errFailed = cli.ExitError(1)
 
-// errIncomplete means that a partial result was printed.
-const errIncomplete = cli.ExitError(2)
+// errUnknown means that a result was printed of which some part is missing or cannot be trusted.
+const errUnknown = cli.ExitError(2)
 
 // Main runs the command with the given arguments, and returns its exit code.
 func Main(args []string) int {
@@ -33,7 +33,7 @@ locksim can test, with or without faults, and advises on lease settings.
 Exit codes:
   0  success
   1  two holders at once, or no setting meets the needs
-  2  interrupted, or too few samples to report
+  2  unknown: interrupted, too few samples, or the host was overloaded
   3  could not run, or could not write a result
 A crash ends it with SIGABRT, which a shell reports as 134 (Windows: 2).`,
 		Example: `  lockbench acquire --latency 0,10ms,50ms

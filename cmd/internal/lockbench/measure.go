@@ -224,6 +224,7 @@ or reference/fair as the first subject.`,
 				return fmt.Errorf("backend %s has no built-in peer; name one with --subject", f.backend)
 			}
 			f.processes = f.canRunProcesses() // so that no lock saves the cost of being a process
+			f.peers = names
 			for _, name := range names {
 				peer, err := f.find(cmd.Context(), name)
 				if err != nil {

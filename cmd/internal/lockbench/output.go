@@ -1,6 +1,7 @@
 package lockbench
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -30,9 +31,14 @@ type outputFlags struct {
 }
 
 func (f *outputFlags) register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.dir, "out", "", "write the result in all formats to this `directory` (default runs/COMMAND-BACKEND, unless --json is given)")
+	cli.OutputVar(fl, &f.dir, "out", "write the result in all formats to this `directory` (default runs/COMMAND-BACKEND, unless --json is given)", withdraw)
 	registerVerbose(fl, &f.verbose)
-	fl.StringVar(&f.json, "json", "", "write the result as JSON to this `file`, - for standard output")
+	cli.OutputVar(fl, &f.json, "json", "write the result as JSON to this `file`, - for standard output", cli.EmptyFile(report.WrittenJSON))
+}
+
+// withdraw is the cli.Withdraw of --out.
+func withdraw(dir string, inputs []string) (note string, err error) {
+	return "", report.Withdraw(dir, inputs)
 }
 
 func registerVerbose(fl *pflag.FlagSet, verbose *bool) {
@@ -65,7 +71,7 @@ func (f outputFlags) open(cmd *cobra.Command, backend string, inputs ...string) 
 		if err := os.MkdirAll(f.dir, 0o777); err != nil {
 			return nil, fmt.Errorf("--out: %w", err)
 		}
-		if err := writable(f.dir); err != nil {
+		if err := cmp.Or(writable(f.dir), report.CheckFolder(f.dir)); err != nil {
 			o.close()
 			return nil, fmt.Errorf("--out: %w", err)
 		}
@@ -171,17 +177,22 @@ func (o *output) finish(r *result.Result, errs ...error) error {
 			fmt.Fprintln(o.stdout, "\nreport: "+filepath.Join(o.dir, report.HTMLFile))
 		}
 	}
-	if err := errors.Join(append(errs, o.files.Close())...); err != nil {
+	if err := errors.Join(append(errs, o.files.Close())...); err != nil || r == nil {
 		return err
 	}
-	if r != nil && r.Failed {
-		return errFailed
+	if r.Incomplete && len(r.Cells) == 0 {
+		fmt.Fprintln(o.stderr, "lockbench: interrupted before there was a result")
 	}
-	if r != nil && r.Incomplete {
-		if len(r.Cells) == 0 {
-			fmt.Fprintln(o.stderr, "lockbench: interrupted before there was a result")
-		}
-		return errIncomplete
+	return exitStatus(r)
+}
+
+// exitStatus returns the error with which a command ends that has printed r.
+func exitStatus(r *result.Result) error {
+	switch {
+	case r.Failed:
+		return errFailed
+	case r.Unknown():
+		return errUnknown
 	}
 	return nil
 }

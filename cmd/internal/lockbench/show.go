@@ -18,6 +18,7 @@ func showCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show RESULT.json",
 		Short: "Print a result file, or render it as HTML and SVG",
+		Long:  "Show prints a result file, and exits with the code of the run that wrote it.",
 		Example: `  lockbench show result.json
   lockbench show result.json --out report`,
 		Args: cli.Args("RESULT.json"),
@@ -35,16 +36,16 @@ func showCommand() *cobra.Command {
 				return err
 			}
 			if dir == "" {
-				return nil
+				return exitStatus(r)
 			}
 			if err := write(dir, r); err != nil {
 				return err
 			}
 			fmt.Fprintln(w, "\nreport: "+filepath.Join(dir, report.HTMLFile))
-			return nil
+			return exitStatus(r)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "out", "", "write the result in all formats to this directory")
+	cli.OutputVar(cmd.Flags(), &dir, "out", "write the result in all formats to this directory", withdraw)
 	registerVerbose(cmd.Flags(), &verbose)
 	return cmd
 }
@@ -52,14 +53,20 @@ func showCommand() *cobra.Command {
 // writerFor returns a function that fills dir without overwriting input.
 func writerFor(dir, input string) (func(string, *result.Result) error, error) {
 	write := report.WriteFiles
+	if dir == "" {
+		return write, nil
+	}
 	for _, path := range report.Paths(dir) {
 		switch {
-		case dir == "" || !safefile.Same(path, input):
+		case !safefile.Same(path, input):
 		case filepath.Base(path) == report.JSONFile:
 			write = report.WriteViews
 		default:
 			return nil, fmt.Errorf("--out %s would overwrite the input %s", dir, input)
 		}
+	}
+	if err := report.CheckFolder(dir); err != nil {
+		return nil, fmt.Errorf("--out: %w", err)
 	}
 	return write, nil
 }

@@ -29,6 +29,7 @@ type targetFlags struct {
 	processes        bool
 	defaults         bool // a lib: subject keeps its library's default settings
 	ttl, renew       time.Duration
+	peers            []string // the names of the other subjects
 	application      lookup.ApplicationFlags
 	output           outputFlags
 }
@@ -79,6 +80,15 @@ func (f *targetFlags) find(ctx context.Context, name string) (subjects.Subject, 
 	return lookup.Subject(ctx, name, f.backend, f.processes, lookup.Trusted)
 }
 
+// files returns the paths that may make up the subjects.
+func (f *targetFlags) files() []string {
+	paths := f.application.Files()
+	for _, name := range append([]string{f.subject}, f.peers...) {
+		paths = append(paths, lookup.SubjectFiles(name)...)
+	}
+	return paths
+}
+
 // config is the configuration of a benchmark.
 type config interface{ Validate() error }
 
@@ -92,7 +102,7 @@ func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.T
 	if err := (*c).Validate(); err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, f.backend, append(lookup.SubjectFiles(f.subject), f.application.Command...)...)
+	out, err := f.output.open(cmd, f.backend, f.files()...)
 	if err != nil {
 		return err
 	}

@@ -209,8 +209,9 @@ func (t *tuner) addSetting(s *setting) {
 	}
 	if s == t.marked {
 		cell.Remark = t.remark
+		cell.Overloaded = cell.Overloaded || t.lastRound.overloaded() // the final trial was of this setting
 	} else if s.partial {
-		cell.Remark = partialRemark
+		cell.Remark = result.Partial
 	}
 	// add adds a metric to the cell, unless its value is negative, which means unknown.
 	add := func(name, unit string, value float64, better result.Direction, overlaps int) {
@@ -239,6 +240,9 @@ func (t *tuner) addSetting(s *setting) {
 		d.Quantiles = nil // they need independent samples
 	}
 	cell.AddDistribution(d, measured)
+	if slices.ContainsFunc(s.tallies(), func(x *tally) bool { return x.unchecked != "" }) {
+		cell.Remark = result.Unchecked
+	}
 	t.Cells = append(t.Cells, cell)
 	t.noteLimits(s)
 }
@@ -267,12 +271,19 @@ func countRange(counts []int, noun string) string {
 	return humanize.Count(least) + " to " + humanize.Counted(most, noun)
 }
 
+// tallies returns the tallies of all experiments with s.
+func (s *setting) tallies() []*tally {
+	all := []*tally{&s.skew.tally, &s.failovers, &s.undisturbed}
+	for i := range s.outages {
+		all = append(all, &s.outages[i].tally)
+	}
+	return all
+}
+
 // noteLimits adds notes to the result about what the cell of s does not show.
 func (t *tuner) noteLimits(s *setting) {
-	tallies := []*tally{&s.skew.tally, &s.failovers, &s.undisturbed}
 	skipped := []error{s.skew.skipped}
 	for i := range s.outages {
-		tallies = append(tallies, &s.outages[i].tally)
 		skipped = append(skipped, s.outages[i].skipped)
 	}
 	// For each kind of outage, the cell shows the longest one that the lock itself survives. A Use,
@@ -287,7 +298,7 @@ func (t *tuner) noteLimits(s *setting) {
 			t.Notef("Not measured: %v.", err)
 		}
 	}
-	for _, x := range tallies {
+	for _, x := range s.tallies() {
 		if x.unchecked != "" {
 			t.Incomplete = true
 			t.Notef("Mutual exclusion could not be checked: %s.", x.unchecked)

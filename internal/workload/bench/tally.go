@@ -149,9 +149,6 @@ func roundMedians(samples []time.Duration) (medians []float64) {
 	return medians
 }
 
-// partialRemark is the remark on a cell whose measurement was cut short.
-const partialRemark = "partial"
-
 // addCell adds a cell with the contents of t to the result. The name parameter says what was
 // timed, such as result.AcquireName. It is "" for a cell that has no times, such as one that only
 // counts lost locks. If partial is true, the measurement was cut short.
@@ -177,13 +174,13 @@ func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...resul
 	c.Metrics = slices.Concat(c.Metrics, t.metrics, t.cost.metrics())
 	switch {
 	case t.unchecked != "":
-		c.Remark = "exclusion not checked"
+		c.Remark = result.Unchecked
 		b.Incomplete = true
 		b.Notef("Mutual exclusion could not be checked: %s.", t.unchecked)
 	case t.stuck > 0:
 		c.Remark = fmt.Sprintf("%d of %d took over %s", t.stuck, t.count(), humanize.Duration(t.stuckAfter))
 	case partial:
-		c.Remark = strings.TrimPrefix(c.Remark+", "+partialRemark, ", ")
+		c.Remark = strings.TrimPrefix(c.Remark+", "+result.Partial, ", ")
 	}
 	if t.piped {
 		b.Notef("The program does not time its own calls (started_ns), so the times include the pipe to it.")
@@ -214,7 +211,7 @@ func summary(c result.Cell) string {
 		return fmt.Sprintf("p50 %s, p99 %s", duration(p50.Value), duration(p99.Value))
 	case ok:
 		return fmt.Sprintf("p50 %s, slowest %s", duration(p50.Value), duration(c.Distributions[0].Max))
-	case c.Remark != "" && c.Remark != partialRemark:
+	case c.Remark != "" && c.Remark != result.Partial:
 		return c.Remark
 	}
 	return "too few samples"

@@ -15,11 +15,11 @@ import (
 
 // writeBenchfmt writes r in the Go benchmark format, for benchstat. A cell has one line
 // per round. Values without samples appear only in the first, so that benchstat does not
-// count them once per round.
+// count them once per round. A cell whose figures are unknown has only a comment.
 func writeBenchfmt(b *bytes.Buffer, r *result.Result) error {
 	// benchstat compares only results with equal configuration lines, so whatever may
 	// differ between two runs goes into comments.
-	for _, f := range []fact{{"go", r.Machine.Go}, {"commit", r.Commit}, {"command", r.Command}} {
+	for _, f := range []fact{{"schema", result.Schema}, {"go", r.Machine.Go}, {"commit", r.Commit}, {"command", r.Command}} {
 		if f.Value != "" {
 			fmt.Fprintf(b, "# %s: %s\n", f.Name, oneLine(f.Value))
 		}
@@ -35,6 +35,10 @@ func writeBenchfmt(b *bytes.Buffer, r *result.Result) error {
 	}
 	records := unitRecords(r.Cells)
 	for _, c := range r.Cells {
+		if c.Unknown() {
+			fmt.Fprintf(b, "# unknown, and left out: %s\n", benchName(r, c))
+			continue
+		}
 		for _, values := range roundValues(c) {
 			records = append(records, &benchfmt.Result{Config: config, Name: benchfmt.Name(benchName(r, c)), Iters: 1, Values: values})
 		}

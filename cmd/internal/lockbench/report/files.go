@@ -75,6 +75,7 @@ func writeFiles(dir string, r *result.Result, files ...file) error {
 	if err := cmp.Or(Terminal(&text, r, true), writeBenchfmt(&bench, clean), writeHTML(&page, clean, c)); err != nil {
 		return err
 	}
+	fmt.Fprintln(&text, "schema:", result.Schema)
 	files = append(files, file{textFile, text.Bytes()}, file{benchFile, bench.Bytes()}, file{HTMLFile, page.Bytes()})
 	if c != nil {
 		files = append(files, file{chartFile, c.svg()})
@@ -82,7 +83,7 @@ func writeFiles(dir string, r *result.Result, files ...file) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("create result directory: %w", err)
 	}
-	staleChart := c == nil && hasOwnChart(dir)
+	staleChart := c == nil && isOwn(filepath.Join(dir, chartFile))
 	for _, f := range files {
 		path := filepath.Join(dir, f.name)
 		if err := safefile.Replace(path, f.data, 0o644); err != nil {
@@ -95,12 +96,4 @@ func writeFiles(dir string, r *result.Result, files ...file) error {
 		}
 	}
 	return nil
-}
-
-// hasOwnChart reports whether the chart in dir is the one on the page there.
-func hasOwnChart(dir string) bool {
-	page, _ := os.ReadFile(filepath.Join(dir, HTMLFile)) // a missing file matches nothing
-	chart, _ := os.ReadFile(filepath.Join(dir, chartFile))
-	_, drawing, found := bytes.Cut(chart, []byte("<svg"))
-	return found && bytes.Contains(page, drawing)
 }

@@ -77,6 +77,14 @@ const (
 	RenewLabel   = "renew"   // the renewal interval that the lock was asked to use, or that an application showed
 )
 
+// Values of Cell.Remark in any result.
+const (
+	// Partial ends the remark on a cell whose measurement was cut short.
+	Partial = "partial"
+	// Unchecked marks a cell in whose measurement mutual exclusion could not be checked.
+	Unchecked = "exclusion not checked"
+)
+
 // Values of Cell.Remark in a Tune result.
 const (
 	// Advised marks the setting that meets the user's Needs and is recommended.

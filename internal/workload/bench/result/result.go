@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -230,6 +231,17 @@ func (c Cell) Distribution() Distribution {
 // Overloaded reports whether any cell was measured on an overloaded host.
 func (r *Result) Overloaded() bool {
 	return slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Overloaded })
+}
+
+// Unknown reports whether the figures of c cannot be trusted: the host was overloaded, the measurement was
+// cut short, or mutual exclusion could not be checked.
+func (c Cell) Unknown() bool {
+	return c.Overloaded || strings.HasSuffix(c.Remark, Partial) || c.Remark == Unchecked
+}
+
+// Unknown reports whether some of the requested figures are missing or cannot be trusted.
+func (r *Result) Unknown() bool {
+	return r.Incomplete || len(r.Cells) == 0 || slices.ContainsFunc(r.Cells, Cell.Unknown)
 }
 
 // Write writes r as indented JSON.
