@@ -22,8 +22,10 @@ type Spec struct {
 	Schema string `json:"schema"`
 	// Build identifies the program that started the sweep.
 	Build Build `json:"build"`
-	// Probes describes the subject of a sweep of probes, which has none of the fields below. It is only ever compared and shown.
+	// Probes describes the subject of a sweep of probes, which has no seeds. It is only ever compared and shown.
 	Probes string `json:"probes,omitempty"`
+	// Files is the result of DigestProgram for the subject of Probes, or "" if that is built in.
+	Files string `json:"files,omitempty"`
 	// Base, First, Seeds and ClockRatePPM are copied from the sweep passed to NewSpec.
 	Base         scenario.Scenario `json:"base,omitzero"`
 	First        uint64            `json:"first"`
@@ -35,7 +37,7 @@ type Spec struct {
 
 // NewSpec returns the Spec of a sweep that is run by build in ranges of size seeds.
 func NewSpec(campaign search.Campaign, build Build, size int) Spec {
-	return Spec{specSchema, build, "", campaign.Base, campaign.First, campaign.Seeds, campaign.ClockRatePPM, size}
+	return Spec{specSchema, build, "", "", campaign.Base, campaign.First, campaign.Seeds, campaign.ClockRatePPM, size}
 }
 
 // NewProbeSpec returns the Spec of a sweep of probes, given a text that identifies their subject.
@@ -153,5 +155,5 @@ func ValidateName(name string) error {
 // ErrNoSweep reports that a sweep does not exist or was removed.
 var ErrNoSweep = errors.New("no such sweep")
 
-// ErrIncompatible reports that a sweep was started by another build or with other settings.
+// ErrIncompatible reports that a sweep was started by another build, for other files or with other settings.
 var ErrIncompatible = errors.New("cannot be resumed")

@@ -74,6 +74,9 @@ func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg C
 	if s.Spec.Build.Binary != spec.Build.Binary {
 		return nil, fmt.Errorf("sweep %s %w: it was started by another locksim binary", name, ErrIncompatible)
 	}
+	if s.Spec.Probes == spec.Probes && s.Spec.Files != spec.Files {
+		return nil, fmt.Errorf("sweep %s %w: the files of its program have changed", name, ErrIncompatible)
+	}
 	if !s.Spec.equal(spec) {
 		return nil, fmt.Errorf("sweep %s %w: it has other settings", name, ErrIncompatible)
 	}

@@ -255,3 +255,26 @@ func TestSweepOfProbesSurvivesKills(t *testing.T) {
 		t.Errorf("the worker has the exit code %d: %s", code, &second.stderr)
 	}
 }
+
+func TestKilledSweepLeavesNoResultAndRefusesChangedSource(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if code, _, stderr := locksim(quickRun("--junit", "result.xml")...); code != exitOK {
+		t.Fatal(stderr)
+	}
+	write(t, "job.sh", ". ./lock.sh")
+	write(t, "lock.sh", "old")
+	shared := " --probe --name edit --dir sweeps --backend none --work tick --junit result.xml -- sh job.sh"
+	coordinator := prepare(t, strings.Fields("sweep start"+shared)...)
+	coordinator.cmd.Dir = "."
+	if err := coordinator.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	coordinator.waitForStderr(t, "sweep edit")
+	write(t, "lock.sh", "new")
+	wantRejected(t, "the files of the program differ", strings.Fields("sweep worker"+shared)...)
+	kill(t, coordinator)
+	if text := read(t, "result.xml"); text != "" {
+		t.Errorf("the earlier result is left:\n%s", text)
+	}
+	wantRejected(t, "the files of its program have changed", strings.Fields("sweep start"+shared)...)
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -53,7 +54,7 @@ func (f *sweepProbeFlags) addTo(cmd *cobra.Command, common, seedsOnly []string) 
 }
 
 // spec returns what the coordinator and the workers must agree on: the subject with its files, the backend and the lease.
-func (f *sweepProbeFlags) spec() (fleet.Spec, error) {
+func (f *sweepProbeFlags) spec(ctx context.Context) (fleet.Spec, error) {
 	id, err := cli.Identify()
 	if err != nil {
 		return fleet.Spec{}, err
@@ -70,10 +71,27 @@ func (f *sweepProbeFlags) spec() (fleet.Spec, error) {
 		}
 		text += ", " + string(settings)
 	}
-	if files := f.files(); len(files) > 0 {
-		text += fmt.Sprintf(", hash of its files %.12s", lookup.DigestFiles(files))
+	spec := fleet.NewProbeSpec(text, fleet.Build{Version: id.Source, Binary: id.Binary})
+	if words := f.programWords(ctx, id); len(words) > 0 {
+		spec.Files = fleet.DigestProgram(words)
 	}
-	return fleet.NewProbeSpec(text, fleet.Build{Version: id.Source, Binary: id.Binary}), nil
+	return spec, nil
+}
+
+// programWords returns the words of all commands of the subjects, with the variables by which those find their code.
+func (f *sweepProbeFlags) programWords(ctx context.Context, id cli.Identity) []string {
+	a := f.application
+	words := slices.Concat(subjectFiles(f.subject, f.other), a.Command)
+	if len(words) > 0 {
+		words = append(slices.Concat(words, a.Env), a.Setup, a.Load, os.Getenv("PYTHONPATH"), os.Getenv("CLASSPATH"))
+	}
+	// The adapters of libraries are in another program, which can change by itself unless a version pins the source.
+	isLibrary := func(name string) bool { return strings.HasPrefix(name, scenario.LibraryPrefix) }
+	if id.Source != cli.Version() && slices.ContainsFunc(f.scenario().Subjects(), isLibrary) {
+		full, _ := lookup.FindFull(ctx) // looking up the subject reports an error
+		words = append(words, full)
+	}
+	return words
 }
 
 // useOwnServers clears the variables that name servers of the user's. Workers that shared one would take each other's
@@ -98,7 +116,7 @@ func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
 	if _, err := p.lookUp(cmd.Context()); err != nil { // before a command with a password is stored on the server
 		return err
 	}
-	spec, err := p.spec()
+	spec, err := p.spec(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -111,7 +129,7 @@ func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
 		p.notes = []string{"the workers of a sweep played the probes, with the libraries that are installed on their machines"}
 		if done > 0 {
 			p.notes = append(p.notes, "the sweep was resumed with "+humanize.Counted(done, "stored result"))
-			fmt.Fprintf(out.stderr, "resuming with %s; if the program has changed since, first run: locksim sweep stop --name %s\n",
+			fmt.Fprintf(out.stderr, "resuming with %s; to start afresh, run: locksim sweep stop --name %s\n",
 				humanize.Counted(done, "stored result"), f.name)
 		}
 		return remote.Coordinate(ctx, func(workers *fleet.Coordinator) error {
@@ -126,12 +144,15 @@ const probePrefetch = 8
 
 // work has w play probes, if its sweep is for the subject of the flags.
 func (f *sweepProbeFlags) work(ctx context.Context, w *fleet.Worker, joined func()) (err error) {
-	own, err := f.spec()
+	own, err := f.spec(ctx)
 	if err := cmp.Or(err, useOwnServers()); err != nil {
 		return err
 	}
 	if theirs := w.Sweep.Spec.Probes; theirs != own.Probes {
 		return fmt.Errorf("sweep %s is for %s; this worker is for %s", w.Sweep.Name, cmp.Or(theirs, "simulated seeds"), own.Probes)
+	}
+	if w.Sweep.Spec.Files != own.Files {
+		return fmt.Errorf("cannot join sweep %s: the files of the program differ from those with which it was started", w.Sweep.Name)
 	}
 	player := explore.NewWorker()
 	defer func() { err = errors.Join(err, player.Close()) }()
