@@ -80,6 +80,8 @@ const (
 	// StoreFailover: the store fails over to a replica that has every acknowledged write.
 	// Requests in progress may or may not be applied.
 	StoreFailover Effect = "store-failover"
+	// StoreReplace: like StoreFailover, but the server that has failed comes back with an empty disk.
+	StoreReplace Effect = "store-replace"
 	// ReplicaLag: the store's replica gets writes Amount nanoseconds late.
 	ReplicaLag Effect = "replica-lag"
 	// StoreClock: the store's wall clock is off by Amount nanoseconds.

@@ -79,6 +79,10 @@ var effects = map[fault.Effect]effect{
 	fault.StoreFailover: {needs: Failovers, apply: func(t Targets, f fault.Fault, sign int64) error {
 		return t.Server.share(f.Effect, sign, t.Server.Failover)
 	}},
+	// While a failover or a replacement lasts, another one takes no second server from the cluster.
+	fault.StoreReplace: {needs: Replacements, apply: func(t Targets, _ fault.Fault, sign int64) error {
+		return t.Server.share(fault.StoreFailover, sign, t.Server.Replace)
+	}},
 	fault.LostWrite: {needs: DetachedReplica, apply: func(t Targets, f fault.Fault, sign int64) error {
 		return t.Server.share(f.Effect, sign, t.Server.LoseWrites)
 	}},

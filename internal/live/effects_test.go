@@ -186,7 +186,7 @@ func TestCheckRefusesWhatTargetsLack(t *testing.T) {
 func TestServerFaultsOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
-		r.targets.Server.LoseWrites = r.targets.Server.Failover
+		r.targets.Server.LoseWrites, r.targets.Server.Replace = r.targets.Server.Failover, r.targets.Server.Failover
 		r.targets.Server.Lag = func(d time.Duration) error {
 			r.server = append(r.server, "lag "+d.String())
 			return nil
@@ -197,6 +197,7 @@ func TestServerFaultsOverlap(t *testing.T) {
 			2s    +3s store-down store
 			6s    +2s store-failover store
 			7s    +2s store-failover store
+			7s    +1s store-replace store
 			10s   +2s replica-lag store 1s
 			11s   +2s replica-lag store 2s
 			14s       lost-write store`))

@@ -61,9 +61,9 @@ type ClockFaults interface {
 // Server is the target of the store's faults. Its functions are those of backend.Faults. They are called one at a
 // time and may be slow. Faults that overlap must use the same Server.
 type Server struct {
-	Stop, Start          func() error
-	Failover, LoseWrites func() (end func() error, err error)
-	Clock, Lag           func(time.Duration) error
+	Stop, Start                   func() error
+	Failover, Replace, LoseWrites func() (end func() error, err error)
+	Clock, Lag                    func(time.Duration) error
 
 	mu   sync.Mutex
 	sums map[fault.Effect]int64 // the number of active faults, or the sum of their amounts
@@ -120,6 +120,7 @@ const (
 	ServerRestarts  Part = "a server that can be stopped and started"
 	ServerClock     Part = "a server whose clock can be set"
 	Failovers       Part = "a server with a replica to fail over to"
+	Replacements    Part = "a cluster whose servers can be replaced"
 	DetachedReplica Part = "a server with a replica that can be detached"
 	LaggingReplica  Part = "a server with a replica that can lag"
 )
@@ -152,6 +153,7 @@ func (t Targets) lacks(c Client) Lacks {
 		ServerRestarts:  unstoppable,
 		ServerClock:     s.Clock == nil,
 		Failovers:       s.Failover == nil,
+		Replacements:    s.Replace == nil,
 		DetachedReplica: s.LoseWrites == nil,
 		LaggingReplica:  s.Lag == nil,
 	}

@@ -93,7 +93,8 @@ func (t *natsInstance) Faults() (f backend.Faults) {
 		f.Start = func() error { return t.embedded.Start(context.Background()) }
 	}
 	if len(t.urls) > 1 {
-		f.Failover = t.failover
+		f.Failover = func() (func() error, error) { return t.failover(t.embedded.ShutdownServer) }
+		f.Replace = func() (func() error, error) { return t.failover(t.embedded.EraseServer) }
 	}
 	return f
 }
@@ -222,12 +223,12 @@ func (t *natsInstance) drop(ctx context.Context) error {
 
 var natsClusterKind = backend.Kind{
 	Name: "nats-cluster", Summary: "three embedded NATS servers, with a replicated bucket",
-	Faults: clusterFaults, Protocol: backend.NATS, Open: openNATSCluster,
+	Faults: clusterFaults + ",store-replace", Protocol: backend.NATS, Open: openNATSCluster,
 	Attach: setup.AttachWith(dialNATS), Restarts: func() bool { return true },
 }
 
-// failover stops the server that leads the bucket's stream.
-func (t *natsInstance) failover() (restore func() error, err error) {
+// failover calls stop for the server that leads the bucket's stream.
+func (t *natsInstance) failover(stop func(name string) error) (restore func() error, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), setup.AdminTimeout)
 	defer cancel()
 	stream, err := setup.Retry(ctx, setup.PingEvery(t.o), func(ctx context.Context) (jetstream.Stream, error) {
@@ -237,7 +238,7 @@ func (t *natsInstance) failover() (restore func() error, err error) {
 		return nil, fmt.Errorf("find the stream leader: %w", err)
 	}
 	leader := stream.CachedInfo().Cluster.Leader
-	if err := t.embedded.ShutdownServer(leader); err != nil {
+	if err := stop(leader); err != nil {
 		return nil, err
 	}
 	return func() error { return t.embedded.StartServer(context.Background(), leader) }, nil

@@ -181,6 +181,8 @@ type Faults struct {
 	// Failover stops the primary server of a cluster, so that another member takes over. It returns a
 	// function that starts the stopped server again.
 	Failover func() (restore func() error, err error)
+	// Replace is like Failover, but also erases the data of the server that it stops.
+	Replace func() (restore func() error, err error)
 	// LoseWrites makes a pair of servers lose writes, in two steps. LoseWrites itself disconnects
 	// the secondary server from the primary, which goes on acknowledging writes. Later, the caller
 	// must call the returned function. It promotes the secondary to primary, so that all writes
@@ -204,6 +206,7 @@ func (f Faults) Server() *live.Server {
 		Stop:       f.Stop,
 		Start:      f.Start,
 		Failover:   f.Failover,
+		Replace:    f.Replace,
 		LoseWrites: f.LoseWrites,
 		Clock:      f.Clock,
 		Lag:        f.Lag,

@@ -135,6 +135,7 @@ var (
 			StepHold: {Stays, Leaves}, holdShared: {Stays, Leaves}, StepWaiting: {Stays}, VerbDowngrade: {Stays},
 		},
 		fault.StoreFailover: {StepHold: {Stays}},
+		fault.StoreReplace:  {StepHold: {Stays}},
 		fault.StoreClock:    {StepHold: {Stays}},
 		fault.StoreRestart:  {StepHold: {Stays, Long}, StepWaiting: {Long}},
 		fault.ReplicaLag:    {StepAcquire: {Stays, Retries}},

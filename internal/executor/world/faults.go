@@ -64,6 +64,7 @@ func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 		live.Denials:        own && k.Protocol != live.HTTP1,
 		live.ServerRestarts: k.Restarts == nil || !k.Restarts(),
 		live.Failovers:      !slices.Contains(listed, fault.StoreFailover),
+		live.Replacements:   !slices.Contains(listed, fault.StoreReplace),
 	}, err
 }
 

@@ -189,7 +189,7 @@ func stopsRenewals(k fault.Effect) bool {
 func losesReplies(k fault.Effect) bool {
 	switch k {
 	case fault.Partition, fault.PartitionRequests, fault.PartitionReplies, fault.Hold,
-		fault.LoseRequest, fault.LoseReply, fault.StoreDown, fault.StoreRestart, fault.StoreFailover:
+		fault.LoseRequest, fault.LoseReply, fault.StoreDown, fault.StoreRestart, fault.StoreFailover, fault.StoreReplace:
 		return true
 	}
 	return false

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -51,6 +52,18 @@ func (c *NATS) ShutdownServer(name string) error {
 		n.shutdown()
 	}
 	return err
+}
+
+// EraseServer is like ShutdownServer, but deletes the server's data.
+func (c *NATS) EraseServer(name string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n, err := c.node(name)
+	if err != nil {
+		return err
+	}
+	n.shutdown()
+	return os.RemoveAll(filepath.Join(n.options.StoreDir, server.JetStreamStoreDir))
 }
 
 // node is called with c.mu held.
