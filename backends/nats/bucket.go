@@ -1,9 +1,12 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -11,52 +14,68 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// BucketConfig configures [CreateBucket]. By default the bucket has file storage
-// and one replica.
+// clusterReplicas is the fewest replicas that go on working when one server fails.
+const clusterReplicas = 3
+
+// BucketConfig configures [CreateBucket]. The defaults are safe for locks.
 type BucketConfig struct {
 	// Bucket is the bucket's name: letters, digits, "-" and "_". Required.
 	Bucket string
 	// Description is shown by `nats kv ls`.
 	Description string
-	// Replicas is the number of servers that store the bucket, 1 to 5. Three survive
-	// the loss of one. The default is 1.
+	// Replicas is the number of servers that store the bucket, 1 to 5. The default
+	// is 3 in a cluster, and 1 on a single server. In a cluster, Open refuses 1.
 	Replicas int
-	// Storage defaults to jetstream.FileStorage. A bucket in memory loses all locks
-	// when its servers restart.
+	// Storage defaults to jetstream.FileStorage. Open refuses a bucket in memory, which
+	// loses all locks when its servers restart.
 	Storage jetstream.StorageType
 	// Placement may name the cluster and tags of the servers to use.
 	Placement *jetstream.Placement
 }
 
 // CreateBucket creates a bucket for locks: one version per key, no time to live,
-// and the settings that Scan uses. An existing bucket is left unchanged:
-// CreateBucket succeeds if it is safe for locks and has the same storage type and
-// at least as many replicas, and fails with [lock.ErrRefused] otherwise.
+// and the settings that Scan uses. It fails if a cluster has too few servers for
+// the replicas.
+//
+// An existing bucket is left unchanged. CreateBucket then fails with [lock.ErrUnsafe]
+// if the bucket has a risk that config does not ask for, and with [lock.ErrRefused] if
+// it cannot hold locks, or has another storage type or fewer replicas than config names.
 func CreateBucket(ctx context.Context, js jetstream.JetStream, config BucketConfig) error {
 	wanted, err := config.stream()
 	if err != nil {
 		return err
 	}
 	stream, err := js.CreateStream(ctx, wanted)
+	// Only JetStream itself knows whether it is clustered: the client may be connected to
+	// another server, such as a leaf node.
+	if config.Replicas == 0 && hasCode(err, codeNotClustered) {
+		wanted.Replicas = 1
+		stream, err = js.CreateStream(ctx, wanted)
+	}
 	if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 		stream, err = js.Stream(ctx, wanted.Name)
+	}
+	if hasCode(err, codeNoPeers) {
+		err = fmt.Errorf("it needs %d servers that have joined the cluster and have room: %w", wanted.Replicas, err)
 	}
 	if err != nil {
 		return fmt.Errorf("nats: create bucket %q: %w", config.Bucket, err)
 	}
-	existing := stream.CachedInfo().Config
-	err = checkSettings(existing)
-	switch {
+	existing, cluster := stream.CachedInfo().Config, clusterOf(stream.CachedInfo())
+	class, asked := lock.ErrRefused, risks(wanted, cluster)
+	unasked := slices.DeleteFunc(risks(existing, cluster), func(risk string) bool { return slices.Contains(asked, risk) })
+	switch err = checkSettings(existing); {
 	case err != nil:
-	case existing.Replicas < wanted.Replicas:
-		err = fmt.Errorf("it has %d replicas, want %d", existing.Replicas, wanted.Replicas)
+	case len(unasked) > 0:
+		class, err = lock.ErrUnsafe, errors.New(strings.Join(unasked, "; "))
+	case existing.Replicas < config.Replicas:
+		err = fmt.Errorf("it has %d replicas, want %d", existing.Replicas, config.Replicas)
 	case existing.Storage != wanted.Storage:
 		err = fmt.Errorf("its storage is %v, want %v", existing.Storage, wanted.Storage)
+	default:
+		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("nats: %w: bucket %q exists but is unsuitable: %w", lock.ErrRefused, config.Bucket, err)
-	}
-	return nil
+	return fmt.Errorf("nats: %w: bucket %q exists but is unsuitable: %w", class, config.Bucket, err)
 }
 
 // stream returns the stream configuration of a key-value bucket (NATS ADR-8).
@@ -83,7 +102,7 @@ func (c BucketConfig) stream() (jetstream.StreamConfig, error) {
 		MaxConsumers:      -1,
 		Discard:           jetstream.DiscardNew,
 		Storage:           c.Storage,
-		Replicas:          max(c.Replicas, 1),
+		Replicas:          cmp.Or(c.Replicas, clusterReplicas),
 		Placement:         c.Placement,
 		Duplicates:        2 * time.Minute,
 		AllowRollup:       true,
@@ -91,45 +110,4 @@ func (c BucketConfig) stream() (jetstream.StreamConfig, error) {
 		AllowDirect:       true,
 		AllowMsgTTL:       true,
 	}, nil
-}
-
-// checkSettings returns an error, including the fix, if a stream is unsafe for
-// locks.
-func checkSettings(c jetstream.StreamConfig) error {
-	const remedy = "create a dedicated bucket with CreateBucket"
-	switch {
-	case c.MaxAge > 0:
-		return fmt.Errorf("its time to live is %v, after which the server drops holders and fencing tokens; set it to 0 (`nats kv edit`, or %s)", c.MaxAge, remedy)
-	case c.MaxMsgsPerSubject < 1:
-		return fmt.Errorf("stream %s is not a key-value bucket; %s", c.Name, remedy)
-	case c.Mirror != nil:
-		return fmt.Errorf("it mirrors %s, and a mirror lags; use the bucket that it mirrors", c.Mirror.Name)
-	case len(c.Sources) > 0:
-		return fmt.Errorf("it sources from other streams, which ignore revisions; %s", remedy)
-	case c.Discard == jetstream.DiscardOld && (c.MaxMsgs > 0 || c.MaxBytes > 0):
-		return fmt.Errorf("when full it discards the oldest records; set its discard policy to new, or %s", remedy)
-	case c.Retention != jetstream.LimitsPolicy:
-		return fmt.Errorf("its retention is %v, so records are removed once consumers have read them; %s", c.Retention, remedy)
-	case c.NoAck:
-		return fmt.Errorf("it acknowledges no writes; %s", remedy)
-	case c.Sealed:
-		return fmt.Errorf("it is sealed against writes; %s", remedy)
-	case c.SubjectTransform != nil:
-		return fmt.Errorf("it has a subject transform; %s", remedy)
-	case c.PersistMode == jetstream.AsyncPersistMode:
-		return fmt.Errorf("it acknowledges writes before they reach the disk; %s", remedy)
-	}
-	return nil
-}
-
-// warnings reports settings with which a bucket works, but does not survive failures.
-func warnings(bucket string, c jetstream.StreamConfig, clustered bool) []string {
-	var found []string
-	if c.Storage == jetstream.MemoryStorage {
-		found = append(found, fmt.Sprintf("bucket %q is in memory, so restarting its servers loses holders and fencing tokens; use a bucket with file storage", bucket))
-	}
-	if clustered && c.Replicas < 3 {
-		found = append(found, fmt.Sprintf("bucket %q has fewer than 3 replicas, so its locks fail with one server of the cluster; run `nats stream edit %s --replicas 3`", bucket, c.Name))
-	}
-	return found
 }

@@ -10,25 +10,35 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 )
 
+// defaultPingEvery lets a client leave a dead server, and a cluster then elect a leader, before
+// a lease with the default TTL ends.
+const defaultPingEvery = 1500 * time.Millisecond
+
 // ConnOptions returns the connection settings that a lock depends on: detect a dead
 // server quickly, reconnect forever, and never buffer requests while disconnected.
+// They also keep the client library from printing errors to stderr.
 func ConnOptions(pingEvery time.Duration) []natsgo.Option {
+	return append(reconnectOptions(pingEvery), natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {}))
+}
+
+func reconnectOptions(pingEvery time.Duration) []natsgo.Option {
 	return []natsgo.Option{
 		natsgo.MaxReconnects(-1), natsgo.ReconnectWait(20 * time.Millisecond), natsgo.ReconnectBufSize(-1),
 		natsgo.ReconnectJitter(natsgo.DefaultReconnectJitter, natsgo.DefaultReconnectJitter), // with TLS it is 1s
 		natsgo.Timeout(2 * pingEvery), natsgo.PingInterval(pingEvery), natsgo.MaxPingsOutstanding(2),
-		// The default handler prints to stderr. Requests in flight return the error anyway.
-		natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {}),
 	}
 }
 
-// Connect connects to url with the given options and [EnvCredentials].
+// Connect connects to url with the given options and [EnvCredentials]. Unless the options say
+// otherwise, it leaves a dead server within seconds, reconnects forever and buffers nothing. With the
+// client library's own defaults, a connection stays with a dead server for minutes, and closes for
+// good after an outage of two.
 func Connect(url string, options ...natsgo.Option) (*natsgo.Conn, error) {
 	credentials, err := EnvCredentials()
 	if err != nil {
 		return nil, err
 	}
-	conn, err := natsgo.Connect(url, slices.Concat(options, credentials, []natsgo.Option{natsgo.Name("lockproof")})...)
+	conn, err := natsgo.Connect(url, slices.Concat(reconnectOptions(defaultPingEvery), options, credentials, []natsgo.Option{natsgo.Name("lockproof")})...)
 	if errors.Is(err, natsgo.ErrAuthorization) {
 		err = fmt.Errorf("%w; put user and password in the URL or in NATS_USER and NATS_PASSWORD, or set NATS_CREDS to a file", err)
 	}

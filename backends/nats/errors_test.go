@@ -29,8 +29,8 @@ func TestWriteErrorsAreClassified(t *testing.T) {
 		{"header too large", apiError(10097), lock.ErrRefused},
 		{"another stream took the subject", apiError(10060), lock.ErrRefused},
 		{"sealed", apiError(10109), lock.ErrRefused},
-		{"account limits", apiError(10002), lock.ErrUnavailable},
-		{"server limits", apiError(10023), lock.ErrUnavailable},
+		{"account limits", apiError(10002), lock.ErrRefused},
+		{"the limits of one server of several", apiError(10023), lock.ErrUnavailable},
 		{"too many requests", apiError(10167), lock.ErrUnavailable},
 		{"store failed, perhaps on one server only", apiError(10077), indefinite},
 		{"replica out of step", apiError(10063), indefinite},
@@ -47,7 +47,7 @@ func TestWriteErrorsAreClassified(t *testing.T) {
 		{"deadline", context.DeadlineExceeded, indefinite},
 		{"bad acknowledgement", jetstream.ErrInvalidJSAck, indefinite},
 	} {
-		got := writeError(t.Context(), c.err)
+		got := writeError(t.Context(), c.err, true)
 		if lock.Definite(got) != (c.want != indefinite) || c.want != indefinite && !errors.Is(got, c.want) {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
@@ -56,7 +56,7 @@ func TestWriteErrorsAreClassified(t *testing.T) {
 
 func TestConflictHasNoRecord(t *testing.T) {
 	var conflict *lock.ConflictError
-	if err := writeError(t.Context(), apiError(10071)); !errors.As(err, &conflict) || conflict.Known {
+	if err := writeError(t.Context(), apiError(10071), true); !errors.As(err, &conflict) || conflict.Known {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -65,7 +65,7 @@ func TestCancelCauseIsReported(t *testing.T) {
 	cause := errors.New("why")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(cause)
-	for _, err := range []error{writeError(ctx, context.Canceled), readError(ctx, context.Canceled)} {
+	for _, err := range []error{writeError(ctx, context.Canceled, true), readError(ctx, context.Canceled)} {
 		if !errors.Is(err, cause) || !errors.Is(err, context.Canceled) || lock.Definite(err) {
 			t.Errorf("got %v", err)
 		}
@@ -77,7 +77,7 @@ func TestCancelCauseIsNotWrapped(t *testing.T) {
 	for _, class := range []error{lock.ErrConflict, lock.ErrNotFound, lock.ErrUnavailable, lock.ErrRefused, &lock.ConflictError{Known: true}} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(fmt.Errorf("another request: %w", class))
-		for _, err := range []error{writeError(ctx, context.Canceled), readError(ctx, context.Canceled)} {
+		for _, err := range []error{writeError(ctx, context.Canceled, true), readError(ctx, context.Canceled)} {
 			if lock.Definite(err) || errors.As(err, new(*lock.ConflictError)) || !errors.Is(err, context.Canceled) {
 				t.Errorf("cause %v: got %v", class, err)
 			}

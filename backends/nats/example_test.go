@@ -14,7 +14,7 @@ import (
 
 func Example() {
 	ctx := context.Background()
-	conn, err := natsgo.Connect(natsgo.DefaultURL)
+	conn, err := nats.Connect(natsgo.DefaultURL)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -19,8 +19,7 @@
 //
 //	jetstream { sync_interval: always }
 //
-// A client cannot see that setting. In production a bucket also needs file storage,
-// and in a cluster three replicas; Open warns if it has not.
+// A client cannot see that setting. [Open] refuses the risks that it can see.
 //
 // In a cluster, a partitioned leader may serve a stale Get until it steps down.
 // That causes a conflict but never a second grant, because only CompareAndSwap
@@ -30,8 +29,11 @@
 // reply in the server's place and grant a lock. Give locks their own account, or their
 // clients an inbox prefix that other users are denied.
 //
-// The lock needs no server-side expiry. Open rejects a bucket with a time to live,
-// which would lose fencing tokens.
+// # Limits
+//
+// A full bucket rejects renewals. So if a bucket has max_bytes or max_msgs when it is
+// opened, the Store creates keys only while it is less than half full. A write that a
+// limit of the bucket or of the account prevents fails with [lock.ErrRefused].
 //
 // # Failure model
 //
@@ -69,7 +71,6 @@ import (
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/version"
-	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -98,10 +99,9 @@ const markerTTL = time.Second
 type Config struct {
 	// Bucket is the name of an existing key-value bucket. Required.
 	Bucket string
-	// AllowUnsafe permits a bucket whose settings can break a lock, such as a time to
-	// live. Only models of published locks that rely on such settings need it.
+	// AllowUnsafe opens a bucket that would be refused with [lock.ErrUnsafe], and logs its risks.
 	AllowUnsafe bool
-	// Logger receives Open's warnings about the bucket's storage and replicas.
+	// Logger receives Open's warnings, such as the risks that AllowUnsafe accepts.
 	// The default is [slog.Default].
 	Logger *slog.Logger
 }
@@ -110,59 +110,64 @@ type Config struct {
 // kv get` shows them under their encoded names. It is safe for concurrent use. It
 // does not close the connection.
 type Store struct {
-	place   outcome.Place
-	js      jetstream.JetStream
-	conn    *natsgo.Conn
-	status  *connection
-	bucket  string
-	stream  string
-	stored  string // prefix of the subjects as the stream stores them
-	publish string // prefix of the subjects to publish to
-	api     string // prefix of the API's subjects
-	expires bool   // the bucket lets delete markers expire
-	direct  bool   // the bucket allows direct gets
-	watch   *watch.Hub[entry]
+	place      outcome.Place
+	js         jetstream.JetStream
+	conn       *natsgo.Conn
+	status     *connection
+	bucket     string
+	stream     string
+	stored     string // prefix of the subjects as the stream stores them
+	publish    string // prefix of the subjects to publish to
+	api        string // prefix of the API's subjects
+	expires    bool   // the bucket lets delete markers expire
+	direct     bool   // the bucket allows direct gets
+	limited    bool   // the bucket has a limit on its size
+	replicated bool   // the bucket has several replicas
+	watch      *watch.Hub[entry]
 }
 
-// Open returns a Store on an existing bucket. It fails with [lock.ErrRefused] if
-// the bucket is missing, or is unsafe for locks and Config.AllowUnsafe is not set;
-// the error names the setting and the fix. Other errors come from the request for
-// the bucket's settings, which ctx limits.
+// Open returns a Store on an existing bucket.
+//
+// It fails with [lock.ErrUnsafe] if the bucket can lose acknowledged writes: it is in
+// memory, persists asynchronously, has one replica in a cluster, has a time to live, or
+// discards old records. It fails with [lock.ErrRefused] if the bucket is missing or cannot
+// hold locks, as a mirror cannot. These errors name the setting and the fix. Others come
+// from the request for the bucket's settings, which ctx limits.
 func Open(ctx context.Context, js jetstream.JetStream, config Config) (*Store, error) {
 	if config.Bucket == "" {
 		return nil, fmt.Errorf("nats: %w: Config.Bucket is empty", lock.ErrRefused)
 	}
 	stream, err := outcome.UntilDone(ctx, func() (jetstream.Stream, error) { return js.Stream(ctx, streamName(config.Bucket)) })
 	if errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrInvalidStreamName) {
-		return nil, fmt.Errorf("nats: %w: there is no bucket %q; create it with CreateBucket, or with `nats kv add %s`",
+		return nil, fmt.Errorf("nats: %w: there is no bucket %q; create it with CreateBucket, or with `nats kv add %s` and, in a cluster, `--replicas 3`",
 			lock.ErrRefused, config.Bucket, config.Bucket)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("nats: bucket %q: %w", config.Bucket, readError(ctx, err))
 	}
-	if err := checkSettings(stream.CachedInfo().Config); err != nil && !config.AllowUnsafe {
-		return nil, fmt.Errorf("nats: %w: bucket %q is not safe for locks: %w", lock.ErrRefused, config.Bucket, err)
+	info := stream.CachedInfo()
+	if err := config.accept(ctx, info.Config, clusterOf(info)); err != nil {
+		return nil, err
 	}
-	warn.Check(ctx, config.Logger, "nats", func(context.Context) []string {
-		return warnings(config.Bucket, stream.CachedInfo().Config, js.Conn().ConnectedClusterName() != "")
-	})
-	return newStore(js, config.Bucket, stream.CachedInfo().Config), nil
+	return newStore(js, config.Bucket, info.Config), nil
 }
 
 func newStore(js jetstream.JetStream, bucket string, settings jetstream.StreamConfig) *Store {
 	api, custom := apiPrefix(js.Options())
 	s := &Store{
-		place:   outcome.Place(fmt.Sprintf("nats: bucket %q", bucket)),
-		js:      js,
-		conn:    js.Conn(),
-		status:  newConnection(js.Conn()),
-		bucket:  bucket,
-		stream:  streamName(bucket),
-		stored:  "$KV." + bucket + ".",
-		publish: "$KV." + bucket + ".",
-		api:     api,
-		expires: settings.AllowMsgTTL && settings.AllowRollup,
-		direct:  settings.AllowDirect,
+		place:      outcome.Place(fmt.Sprintf("nats: bucket %q", bucket)),
+		js:         js,
+		conn:       js.Conn(),
+		status:     newConnection(js.Conn()),
+		bucket:     bucket,
+		stream:     streamName(bucket),
+		stored:     "$KV." + bucket + ".",
+		publish:    "$KV." + bucket + ".",
+		api:        api,
+		expires:    settings.AllowMsgTTL && settings.AllowRollup,
+		direct:     settings.AllowDirect,
+		limited:    limitsOf(settings).any(),
+		replicated: settings.Replicas > 1,
 	}
 	if custom {
 		s.publish = api + s.stored // as jetstream.KeyValue does
@@ -171,7 +176,9 @@ func newStore(js jetstream.JetStream, bucket string, settings jetstream.StreamCo
 	return s
 }
 
-func streamName(bucket string) string { return "KV_" + bucket }
+const streamPrefix = "KV_"
+
+func streamName(bucket string) string { return streamPrefix + bucket }
 
 // apiPrefix returns the prefix of API subjects and whether it differs from the
 // default.
@@ -219,7 +226,7 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 // record.
 //
 // An update or create takes one round trip. A create over a delete marker takes
-// three.
+// three. In a bucket with a limit on its size, a create takes one more.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	name, err := s.prepare(ctx, key)
 	if err != nil {

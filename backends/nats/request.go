@@ -59,7 +59,7 @@ func (s *Store) write(ctx context.Context, name string, header natsgo.Header, va
 	options = append(options, jetstream.WithRetryAttempts(0), jetstream.WithExpectStream(s.stream))
 	ack, err := outcome.UntilDone(ctx, func() (*jetstream.PubAck, error) { return s.js.PublishMsg(ctx, message, options...) })
 	if err != nil {
-		return 0, writeError(ctx, err)
+		return 0, writeError(ctx, err, s.replicated)
 	}
 	return ack.Sequence, nil
 }
@@ -115,6 +115,9 @@ func (s *Store) swap(ctx context.Context, name string, header natsgo.Header, val
 // with a message that has since been discarded, such as a marker that expired, and create
 // repeats the same write once.
 func (s *Store) create(ctx context.Context, name string, value []byte) (uint64, error) {
+	if err := s.checkRoom(ctx, name); err != nil {
+		return 0, err
+	}
 	var expected uint64
 	var repeated bool
 	for {

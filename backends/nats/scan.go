@@ -98,6 +98,7 @@ func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, e
 type infoResponse struct {
 	Error   *jetstream.APIError    `json:"error"`
 	Total   int                    `json:"total"`
+	Config  jetstream.StreamConfig `json:"config"`
 	State   jetstream.StreamState  `json:"state"`
 	Cluster *jetstream.ClusterInfo `json:"cluster"`
 }
@@ -113,19 +114,29 @@ func (r *infoResponse) fromLeader() bool {
 	return r.Cluster.Leader != "" && !slices.ContainsFunc(r.Cluster.Replicas, isLeader)
 }
 
+// info asks the stream leader for the stream's state, with the subjects that match filter unless
+// that is empty.
+func (s *Store) info(ctx context.Context, filter string) (*infoResponse, error) {
+	var response infoResponse
+	switch err := s.read(ctx, "STREAM.INFO.", map[string]string{"subjects_filter": filter}, &response); {
+	case err != nil:
+		return nil, err
+	case response.Error != nil:
+		return nil, readError(ctx, response.Error)
+	case !response.fromLeader():
+		return nil, fmt.Errorf("%w: the stream has no leader", lock.ErrUnavailable)
+	}
+	return &response, nil
+}
+
 // directory asks the stream leader for the encoded keys that match filter, including those that
 // have only a marker, and for the sequence of its last message.
 func (s *Store) directory(ctx context.Context, filter string) (names []string, position uint64, err error) {
-	var response infoResponse
-	if err := s.read(ctx, "STREAM.INFO.", map[string]string{"subjects_filter": filter}, &response); err != nil {
+	response, err := s.info(ctx, filter)
+	if err != nil {
 		return nil, 0, err
 	}
-	switch {
-	case response.Error != nil:
-		return nil, 0, readError(ctx, response.Error)
-	case !response.fromLeader():
-		return nil, 0, fmt.Errorf("%w: the stream has no leader", lock.ErrUnavailable)
-	case response.Total > len(response.State.Subjects):
+	if response.Total > len(response.State.Subjects) {
 		// The server pages by offset, which skips a key if another is removed in between.
 		return nil, 0, fmt.Errorf("%w: the directory has %d keys, more than the server lists at once", lock.ErrRefused, response.Total)
 	}

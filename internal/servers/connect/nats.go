@@ -57,7 +57,7 @@ func openBucket(ctx context.Context, conn *natsgo.Conn, o Options) (*nats.Store,
 		return nil, err
 	}
 	return openOrCreate(o, func() (*nats.Store, error) {
-		return nats.Open(ctx, js, nats.Config{Bucket: o.namespace(), Logger: o.Logger})
+		return nats.Open(ctx, js, nats.Config{Bucket: o.namespace(), AllowUnsafe: o.AllowUnsafe, Logger: o.Logger})
 	}, func() error {
 		return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.namespace()})
 	})

@@ -58,6 +58,14 @@ func (r *reservation) release() {
 	*r = nil
 }
 
+// ReserveAddress returns a loopback address for a server that the caller starts by itself. No server of
+// this package takes the address until release is called.
+func ReserveAddress() (address string, release func(), err error) {
+	var r reservation
+	port, err := r.reserve()
+	return loopback(port), r.release, err
+}
+
 // checkPort returns an error if a loopback port is in use.
 func checkPort(port int) error {
 	listener, err := net.Listen("tcp", loopback(port))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestOpenRefusesMissingBucket(t *testing.T) {
@@ -62,45 +63,59 @@ func TestCreateBucketRefusesInvalidConfig(t *testing.T) {
 	}
 }
 
-// Open and CreateBucket name the unsafe setting, and AllowUnsafe overrides the
-// check.
+// Open and CreateBucket name the setting. AllowUnsafe accepts a risk, but no bucket in
+// which locks cannot work.
 func TestUnsafeBucketsAreRefused(t *testing.T) {
 	js := connect(t, shared)
-	kv := func(change func(*jetstream.StreamConfig)) jetstream.StreamConfig {
-		c := jetstream.StreamConfig{MaxMsgsPerSubject: 1, Discard: jetstream.DiscardNew}
-		change(&c)
-		return c
-	}
+	type config = jetstream.StreamConfig
 	for name, c := range map[string]struct {
-		stream jetstream.StreamConfig
+		change func(*config)
+		risk   bool
 		says   string
 	}{
-		"ttl":       {kv(func(c *jetstream.StreamConfig) { c.MaxAge = time.Minute }), "time to live is 1m0s"},
-		"evicting":  {kv(func(c *jetstream.StreamConfig) { c.Discard, c.MaxMsgs = jetstream.DiscardOld, 100 }), "discards the oldest"},
-		"stream":    {kv(func(c *jetstream.StreamConfig) { c.MaxMsgsPerSubject = -1 }), "not a key-value bucket"},
-		"silent":    {kv(func(c *jetstream.StreamConfig) { c.NoAck = true }), "acknowledges no writes"},
-		"consuming": {kv(func(c *jetstream.StreamConfig) { c.Retention = jetstream.InterestPolicy }), "retention"},
-		"async":     {kv(func(c *jetstream.StreamConfig) { c.PersistMode = jetstream.AsyncPersistMode }), "before they reach the disk"},
+		"ttl":       {func(c *config) { c.MaxAge = time.Minute }, true, "time to live is 1m0s"},
+		"evicting":  {func(c *config) { c.Discard, c.MaxMsgs = jetstream.DiscardOld, 100 }, true, "discards the oldest"},
+		"async":     {func(c *config) { c.PersistMode = jetstream.AsyncPersistMode }, true, "before they reach the disk"},
+		"memory":    {func(c *config) { c.Storage = jetstream.MemoryStorage }, true, "--storage file"},
+		"stream":    {func(c *config) { c.MaxMsgsPerSubject = -1 }, false, "not a key-value bucket"},
+		"silent":    {func(c *config) { c.NoAck = true }, false, "acknowledges no writes"},
+		"consuming": {func(c *config) { c.Retention = jetstream.InterestPolicy }, false, "retention"},
+		"once":      {func(c *config) { c.DiscardNewPerSubject = true }, false, "history is full"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dropAfter(t, js)
 			bucket := bucketName(t)
-			c.stream.Name, c.stream.Subjects = "KV_"+bucket, []string{"$KV." + bucket + ".>"}
-			if _, err := js.CreateStream(t.Context(), c.stream); err != nil {
-				t.Fatal(err)
-			}
+			stream := config{Name: "KV_" + bucket, Subjects: []string{"$KV." + bucket + ".>"}, MaxMsgsPerSubject: 1, Discard: jetstream.DiscardNew}
+			c.change(&stream)
+			_, err := js.CreateStream(t.Context(), stream)
+			storetest.Must(t, err)
 			_, openErr := nats.Open(t.Context(), js, nats.Config{Bucket: bucket})
 			for _, err := range []error{openErr, nats.CreateBucket(t.Context(), js, nats.BucketConfig{Bucket: bucket})} {
-				if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), c.says) || !strings.Contains(err.Error(), bucket) {
-					t.Errorf("want %q, got %v", c.says, err)
+				wantRefusal(t, err, c.says, bucket)
+				if errors.Is(err, lock.ErrUnsafe) != c.risk {
+					t.Errorf("ErrUnsafe must be %t: %v", c.risk, err)
 				}
 			}
-			store, err := nats.Open(t.Context(), js, nats.Config{Bucket: bucket, AllowUnsafe: true})
-			if err != nil {
-				t.Fatal(err)
+			if c.risk {
+				storetest.WantWarnings(t, opening(t, js, nats.Config{Bucket: bucket, AllowUnsafe: true}), c.says)
+				return
 			}
-			store.Close()
+			_, err = nats.Open(t.Context(), js, nats.Config{Bucket: bucket, AllowUnsafe: true})
+			wantRefusal(t, err, c.says)
 		})
+	}
+}
+
+// wantRefusal checks that err is a refusal that has each of the phrases.
+func wantRefusal(t *testing.T, err error, phrases ...string) {
+	t.Helper()
+	if !errors.Is(err, lock.ErrRefused) || errors.Is(err, lock.ErrUnreachable) {
+		t.Fatalf("want a refusal, got %v", err)
+	}
+	for _, phrase := range phrases {
+		if !strings.Contains(err.Error(), phrase) {
+			t.Errorf("want %q, got %v", phrase, err)
+		}
 	}
 }
 

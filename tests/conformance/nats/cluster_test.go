@@ -54,6 +54,7 @@ func cluster(t *testing.T) (*local.NATS, []lock.Store) {
 // A lock survives the loss of any one server, and no token is issued twice.
 func TestClusterSurvivesServerLoss(t *testing.T) {
 	slow.Test(t)
+	t.Parallel()
 	c, stores := cluster(t)
 	var clients []*lock.Client
 	for _, s := range stores {

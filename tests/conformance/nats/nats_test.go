@@ -27,6 +27,8 @@ import (
 var shared *local.NATS
 
 func TestMain(m *testing.M) {
+	serveIfChild()
+	slow.Overlap()
 	var err error
 	if shared, err = local.StartNATS(context.Background(), local.NATSConfig{}); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -119,12 +121,43 @@ func fresh(t *testing.T, srv *local.NATS) (*nats.Store, jetstream.JetStream) {
 	return open(t, js), js
 }
 
+// create creates the test's bucket as soon as the servers are ready, and opens it.
+func create(t *testing.T, js jetstream.JetStream, replicas int) *nats.Store {
+	t.Helper()
+	retry(t, func(ctx context.Context) error {
+		return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: bucketName(t), Replicas: replicas})
+	})
+	settled(t, js, bucketName(t))
+	return open(t, js)
+}
+
+// hold acquires a lock that is free.
+func hold(t *testing.T, c *lock.Client, name string, options ...lock.Option) *lock.Lease {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), storetest.Timeout)
+	defer cancel()
+	lease, err := c.Acquire(ctx, name, options...)
+	storetest.Must(t, err)
+	return lease
+}
+
+// use acquires and releases a lock several times, and returns its last token.
+func use(t *testing.T, c *lock.Client, name string, times int) (token uint64) {
+	t.Helper()
+	for range times {
+		lease := hold(t, c, name)
+		token = lease.Token()
+		storetest.Must(t, lease.Release(t.Context()))
+	}
+	return token
+}
+
 // Buckets from `nats kv add` allow direct gets and keep history behind delete
 // markers.
 func TestContractOnOrdinaryBucket(t *testing.T) {
 	slow.Test(t)
 	js := connect(t, shared)
-	_, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: bucketName(t), History: 5, Storage: jetstream.MemoryStorage})
+	_, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: bucketName(t), History: 5})
 	if err != nil {
 		t.Fatal(err)
 	}

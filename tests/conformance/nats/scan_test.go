@@ -129,6 +129,7 @@ func TestWaitFindsDeleteAfterMarkerExpired(t *testing.T) {
 // A follower that knows of no leader answers a request for the stream's state by itself.
 func TestScanFailsWithoutLeader(t *testing.T) {
 	slow.Test(t)
+	t.Parallel()
 	c, stores := cluster(t)
 	storetest.Create(t, stores[0], "dir/k")
 	storetest.Must(t, errors.Join(c.ShutdownServer("lockproof-1"), c.ShutdownServer("lockproof-2")))
