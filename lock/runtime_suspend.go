@@ -32,11 +32,10 @@ type suspendWatch struct {
 var processWatch = &suspendWatch{now: bootTime}
 
 // hostWatch returns the watch for a sleep on the host's clock. A goroutine in a testing/synctest
-// bubble gets one of its own, because it cannot share timers or channels with those outside. Its
-// time.Now gives it away by having no monotonic reading for Round to strip.
+// bubble gets one of its own, because it cannot share timers or channels with those outside.
 func hostWatch() *suspendWatch {
-	if now := time.Now(); now == now.Round(0) { // Equal would ignore the monotonic reading
-		return &suspendWatch{now: bootTime}
+	if inBubble() {
+		return &suspendWatch{now: bubbleTime}
 	}
 	return processWatch
 }

@@ -9,11 +9,10 @@ import (
 
 // SystemRuntime is the Runtime of the host, and the default.
 //
-// On Linux, Now reads CLOCK_BOOTTIME, which cannot be set and keeps counting while
-// the machine is suspended (clock_gettime(2)). Elsewhere it is Go's monotonic
-// clock. That counts through sleep on Windows, but not on macOS: a holder whose Mac
-// slept considers its lease valid for that much longer, and only the fencing token
-// protects the resource.
+// Now reads a clock that cannot be set and keeps counting while the machine is
+// suspended: CLOCK_BOOTTIME on Linux, CLOCK_MONOTONIC_RAW on macOS, and Go's monotonic
+// clock on Windows. Other systems get Go's clock too, which may stop there. In a
+// testing/synctest bubble, Now reads the bubble's clock.
 //
 // Timers stop while the machine is suspended, so the process checks for a suspend
 // every 250 ms while any Sleep is in progress. Where Now counts a suspend, Sleep
@@ -21,7 +20,12 @@ import (
 type SystemRuntime struct{}
 
 // Now implements Runtime.
-func (SystemRuntime) Now() time.Duration { return bootTime() }
+func (SystemRuntime) Now() time.Duration {
+	if inBubble() {
+		return bubbleTime()
+	}
+	return bootTime()
+}
 
 // Sleep implements Runtime.
 func (SystemRuntime) Sleep(ctx context.Context, d time.Duration) error {
@@ -53,6 +57,24 @@ func (SystemRuntime) WithTimeoutCause(ctx context.Context, d time.Duration, caus
 }
 
 func systemWallClock() time.Time { return time.Now() }
+
+// timeLeft returns the time until the deadline of ctx, or never.
+func timeLeft(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline)
+	}
+	return never
+}
+
+// inBubble reports whether the caller runs in a testing/synctest bubble. Its time.Now gives it away by
+// having no monotonic reading for Round to strip.
+func inBubble() bool {
+	now := time.Now()
+	return now == now.Round(0) // Equal would ignore the monotonic reading
+}
+
+// bubbleTime returns the time since midnight of 1 January 2000, when every bubble begins.
+func bubbleTime() time.Duration { return time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)) }
 
 // processStart is the zero of Go's monotonic clock.
 var processStart = time.Now()

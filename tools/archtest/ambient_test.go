@@ -82,7 +82,6 @@ func TestLockUsesRuntimeFindsViolations(t *testing.T) {
 // clockReaders lists the files that may read the host's clock, with the reason.
 var clockReaders = map[string]string{
 	"lock/runtime_system.go":  "it is the clock",
-	"lock/runtime_suspend.go": "it tells the host's clock from that of a synctest bubble",
 }
 
 // deterministic lists the trees whose code must behave the same in every run.

@@ -131,7 +131,7 @@ func importProblem(s *source, imported string) string {
 		return "commands must not be imported"
 	case standard || s.isTest():
 	case !ours:
-		if !l.external {
+		if !l.external && (l.dir != "lock" || !within(imported, "golang.org/x/sys")) { // for the clock of macOS
 			return fmt.Sprintf("%s must not import the third-party package %s", l.dir, imported)
 		}
 	case workloadProblem(s, dir) != "":
