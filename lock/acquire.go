@@ -28,7 +28,7 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lea
 	if hooks.Acquiring != nil {
 		hooks.Acquiring(name)
 	}
-	l, err := a.acquire()
+	l, err := a.acquireOrTakeOver()
 	returned := false
 	defer func() {
 		if l != nil && !returned { // a hook has panicked
@@ -49,9 +49,13 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lea
 // the queue. It gives up with ErrUnreachable if a request fails four times, or has no answer for half
 // the TTL, at most 15 s. It gives up with ErrContended if its writes keep losing to others for twice as long.
 //
-// The client remembers since when it has seen each heartbeat, for at least 65,536 keys, so
-// calling TryAcquire repeatedly on the same Client takes over from a dead holder. That takes a TTL,
-// or two if the lock lists more than eight readers.
+// A holder that has died is replaced. If the last renewal of a holder or waiter in the way seems more than
+// its TTL ago, the call watches it for that TTL, and then takes over. If it renews after all, the call returns
+// the *HeldError. So it does at once if the deadline of ctx is too near; see HeldError.NeedsWallClock.
+// Wall clocks decide only whether the call stays, so a wrong one costs time and nothing else.
+//
+// The client remembers since when it has seen each heartbeat, for at least 65,536 keys, so that TTL can
+// also span several calls.
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Lease, error) {
 	return c.Acquire(ctx, name, append(slices.Clip(opts), try)...)
 }
@@ -68,6 +72,8 @@ type call struct {
 	pending []*hold  // the keys that it has tried to take, and must give back unless it succeeds
 	readers []string // that the lock's record has listed when it last saw that
 	evicted *idSet   // the readers that it has evicted
+	// reset is set if its last write of the lock's record has made up for a token that had gone back.
+	reset *ResetError
 	// mayBeListed is set once the list of readers may have its id: by its own write, or by that of
 	// a reader that has seen its ticket.
 	mayBeListed bool
@@ -97,12 +103,17 @@ func (c *Client) newCall(ctx context.Context, name string, opts []Option) (*call
 	if reader, ok := ctx.Value(readerOf{c, name}).(*Lease); ok && o.mode == Exclusive && reader.Valid() {
 		return nil, ErrUpgrade
 	}
-	s, err := c.newSession(name)
-	if err != nil {
+	if err := CheckName(name); err != nil {
 		return nil, err
 	}
-	s.deadline = s.began + o.waitLimit
-	return &call{session: s, caller: ctx, o: o, past: c.past.take(name)}, nil
+	return c.callOf(ctx, name, o, o.waitLimit), nil
+}
+
+// callOf returns a call with valid arguments, whose wait ends after limit.
+func (c *Client) callOf(ctx context.Context, name string, o options, limit time.Duration) *call {
+	s := c.newSession(name)
+	s.deadline = s.began + limit
+	return &call{session: s, caller: ctx, o: o, past: c.past.take(name)}
 }
 
 // acquire returns the lease, or the error for the caller.

@@ -31,7 +31,7 @@ func (s *session) newBackoff(ahead int) *backoff {
 }
 
 // shortest returns the window of a first pause: the time in which another client can read and write.
-// On a store that answers at once, it is about 4 ms for the default TTL.
+// On a store that answers at once, it is 12 ms for the default TTL.
 func (b *backoff) shortest() time.Duration {
 	roundTrip, _ := b.s.c.link.lastAnswer()
 	return max(2*roundTrip, b.s.cfg.instant()/25, time.Microsecond)

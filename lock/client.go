@@ -21,6 +21,7 @@ type Client struct {
 	watcher Watcher // nil if the store cannot watch
 	seen    sightings
 	past    pastGrants
+	tokens  seenTokens
 
 	// Close waits for these: the calls of Acquire and the functions that run under a lock; the
 	// heartbeats, releases and cleanups; and, only briefly, the callbacks that may call Close.

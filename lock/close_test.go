@@ -257,7 +257,11 @@ func TestCloseWaitsForPendingRelease(t *testing.T) {
 			if err := a.Close(t.Context()); err != nil {
 				t.Error(err)
 			}
-			wantNear(t, "closed after", fakeNow()-began, time.Second, 0)
+			var reread time.Duration // the revision of a lease that ran out is too old to write on for long
+			if lost {
+				reread = 3 * time.Second / 2
+			}
+			wantNear(t, "closed after", fakeNow()-began, time.Second, reread)
 			wantFree(t, a.store.Store, 1)
 			if err := <-first; err != nil {
 				t.Error(err)

@@ -14,7 +14,7 @@ type Config struct {
 	Owner string
 	// TTL is the length of a lease, in whole milliseconds and at most 366 days: how long a dead
 	// holder blocks the lock. A live one can be cut off from the store for half of it, with the other
-	// defaults. Default 10 s.
+	// defaults. Default 30 s, of which half outlasts the election of a new leader in the usual stores.
 	TTL time.Duration
 	// RenewEvery is the time between renewals. It must be at most TTL/3, which is the default.
 	RenewEvery time.Duration
@@ -38,8 +38,8 @@ type Config struct {
 	// Mutual exclusion depends on it. Default 10,000 (1 %), at most 500,000; NTP stays below 500.
 	MaxClockDriftPPM int64
 	// MaxClockSkew, if positive, enables takeover by wall clock, and is how far this process's
-	// wall clock may be from true time. It is for clients that exit before they could observe a
-	// dead holder for a whole TTL, such as cron jobs and serverless functions.
+	// wall clock may be from true time. It is for clients that cannot spare a whole TTL to observe
+	// a dead holder, such as serverless functions with a short time limit.
 	//
 	// The client then stores the expiry time of its leases, and takes over at once from a holder
 	// whose stored expiry has passed: TTL plus the skews of both after the last heartbeat. A
@@ -49,13 +49,15 @@ type Config struct {
 	// FirstToken is the least token that this client grants, at most 2^62. Set it in all clients
 	// of a lock that moves to another store, above the last token of the old one. See also Prune.
 	FirstToken uint64
-	// Logger receives grants, lost leases and failed requests. Default: no logging.
+	// Logger receives grants, lost leases and failed requests. At level Error it is told that a token
+	// went back, that a valid lease was taken away, or that a try had no time to replace a dead holder.
+	// By default those go to slog.Default, and the rest nowhere.
 	Logger *slog.Logger
 	// Hooks are callbacks for metrics.
 	Hooks Hooks
 	// Runtime and WallClock replace the host's clocks and scheduler, as in a simulator.
 	// Default: SystemRuntime and time.Now. Without MaxClockSkew, WallClock only dates
-	// heartbeats for Inspect.
+	// heartbeats, and decides whether a try stays to watch a holder.
 	Runtime   Runtime
 	WallClock func() time.Time
 }
@@ -65,7 +67,8 @@ type Config struct {
 // Acquire, the client releases the lock; on a background goroutine, the program crashes.
 // Only Lost and Reset may call Close.
 type Hooks struct {
-	// Waiting is called once in each Acquire that has to wait. The error names the holder.
+	// Waiting is called once in each Acquire that has to wait. The error names the holder. A try
+	// calls it if it stays to watch a holder that seems dead, which takes up to the error's FreeIn.
 	Waiting func(*HeldError)
 	// Granted is called before Acquire returns a lease.
 	Granted func(*Lease)
@@ -78,8 +81,8 @@ type Hooks struct {
 	Conflict func(name string)
 	// Lost is called after a lease has ended without having been released.
 	Lost func(*Lease, *LostError)
-	// Reset is called in the background when a grant has no greater token than the client's last
-	// exclusive one, if it still remembers that.
+	// Reset is called in the background when a call has found a lower token in the lock's record than
+	// the client had seen there before. The lease of that call has a token above both.
 	Reset func(*ResetError)
 	// RenewStart and RenewEnd are called before and after each renewal. The error is that of
 	// Lease.Renew.
@@ -89,12 +92,12 @@ type Hooks struct {
 
 // WithDefaults returns cfg with its zero fields set to their defaults, as New does.
 func (cfg Config) WithDefaults() Config {
-	cfg.TTL = cmp.Or(cfg.TTL, 10*time.Second)
+	cfg.TTL = cmp.Or(cfg.TTL, 30*time.Second)
 	cfg.RenewEvery = cmp.Or(cfg.RenewEvery, cfg.TTL/3)
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, cfg.TTL/2)
 	cfg.PollEvery = cmp.Or(cfg.PollEvery, cfg.pace()/10)
 	cfg.MaxClockDriftPPM = cmp.Or(cfg.MaxClockDriftPPM, 10_000)
-	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(errorsOnly{slog.Default().Handler()}))
 	if cfg.Runtime == nil {
 		cfg.Runtime = SystemRuntime{}
 	}

@@ -103,22 +103,22 @@ func (c stoppedClock) Now() time.Duration { return c.now }
 
 // tableAt returns a table without a store, whose clock reads now.
 func tableAt(now time.Duration, cfg Config) *table {
-	return &table{rt: stoppedClock{now: now}, cfg: &cfg, seen: &sightings{}}
+	return &table{rt: stoppedClock{now: now}, cfg: &cfg, seen: &sightings{}, note: func(string, *view) {}}
 }
 
 func TestSightingsAreBoundedButKeepRecentKeys(t *testing.T) {
 	var s sightings
-	s.earliest("k", "1", 10)
+	s.earliest("k", sighting{revision: "1", openAt: 10})
 	for i := range 3 * maxSightings {
-		s.earliest(strconv.Itoa(i), "1", 10)
-		if i%(maxSightings-1) == 0 && s.earliest("k", "1", 20) != 10 {
+		s.earliest(strconv.Itoa(i), sighting{revision: "1", openAt: 10})
+		if i%(maxSightings-1) == 0 && s.earliest("k", sighting{revision: "1", openAt: 20}) != 10 {
 			t.Fatalf("after %d other keys, it has forgotten the first sighting", i)
 		}
 	}
 	if n := len(s.byKey.recent) + len(s.byKey.older); n > 2*maxSightings {
 		t.Errorf("it remembers %d keys", n)
 	}
-	if got := s.earliest("k", "2", 20); got != 20 {
+	if got := s.earliest("k", sighting{revision: "2", openAt: 20}); got != 20 {
 		t.Errorf("another revision opens at %d", got)
 	}
 }

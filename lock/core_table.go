@@ -15,7 +15,8 @@ type table struct {
 	rt    Runtime
 	cfg   *Config
 	seen  *sightings
-	pace  func() pacer // returns the pacer for one update
+	pace  func() pacer              // returns the pacer for one update
+	note  func(key string, v *view) // is told of each version that the client reads or writes
 }
 
 // A pacer decides when an update goes on. It affects only how soon a client acts, and not what it may do.
@@ -31,6 +32,7 @@ type pacer interface {
 type view struct {
 	record
 	revision Revision      // empty if the key does not exist
+	seenAt   time.Duration // when it arrived
 	openAt   time.Duration // when the holder, if there is one, has expired for this client
 	sentAt   time.Duration // when it was sent, if this client wrote it
 }
@@ -44,6 +46,8 @@ var (
 	errUnchanged = errors.New("leave the key as it is")
 	// errWriteRefused marks a write that was certainly not applied.
 	errWriteRefused = errors.New("cannot write")
+	// errOldVersion ends a write whose sendByKey has passed. An earlier copy of it may have been applied.
+	errOldVersion = errors.New("the version to be replaced was seen more than a ttl ago")
 )
 
 // update passes each version of key to edit until a write is acknowledged, and returns the version
@@ -88,9 +92,18 @@ func (t *table) read(ctx context.Context, key string) (*view, error) {
 	return t.decode(key, stored)
 }
 
+// sendByKey marks the context of a write with the time after which the store must not send it.
+type sendByKey struct{}
+
 // write is rule 1: it replaces base with r, or deletes the key if r is nil, provided that base is
 // still the current version.
+//
+// A store that has lost writes may give their revisions to other versions. To bound the harm of that,
+// a revision is good for only a ttl after it was seen.
 func (t *table) write(ctx context.Context, key string, base *view, r *record) (*view, error) {
+	if base.revision != "" {
+		ctx = context.WithValue(ctx, sendByKey{}, base.seenAt+t.cfg.TTL)
+	}
 	if r == nil {
 		return &view{}, t.store.Delete(ctx, key, base.revision)
 	}
@@ -110,12 +123,12 @@ func (t *table) write(ctx context.Context, key string, base *view, r *record) (*
 }
 
 // afterConflict returns the version that a write has conflicted with, or nil if the store did not
-// send it. If err is not a conflict, it returns err.
+// send it. If the key need not be read again after err, it returns err.
 func (t *table) afterConflict(key string, err error) (*view, error) {
 	if conflict, ok := errors.AsType[*ConflictError](err); ok && conflict.Known {
 		return t.decode(key, conflict.Current)
 	}
-	if errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound) {
+	if errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound) || errors.Is(err, errOldVersion) {
 		return nil, nil
 	}
 	return nil, err
@@ -139,6 +152,8 @@ func (t *table) decode(key string, stored Record) (*view, error) {
 // If both this client and the holder have declared how wrong their wall clocks can be, the key also
 // opens once the holder's stored expiry time has certainly passed.
 func (t *table) observe(key string, v *view) *view {
+	v.seenAt = t.rt.Now()
+	t.note(key, v)
 	if v.Holder == nil {
 		return v
 	}
@@ -147,7 +162,7 @@ func (t *table) observe(key string, v *view) *view {
 		earliestNow := t.cfg.WallClock().Add(-skew)
 		left = min(left, max(0, time.UnixMilli(v.Holder.ExpiresMillis).Sub(earliestNow)))
 	}
-	v.openAt = t.seen.earliest(key, v.revision, t.rt.Now()+left+t.drift(left))
+	v.openAt = t.seen.earliest(key, sighting{v.revision, *v.Holder, v.seenAt + left + t.drift(left)})
 	return v
 }
 
@@ -198,20 +213,22 @@ type sightings struct {
 	byKey cache[sighting]
 }
 
+// A sighting names the holder too, in case the store has lost writes and uses the revision again.
 type sighting struct {
 	revision Revision
+	holder   holder
 	openAt   time.Duration
 }
 
-// earliest returns openAt, or the time that was recorded before if the key had the same revision.
-func (s *sightings) earliest(key string, revision Revision, openAt time.Duration) time.Duration {
+// earliest returns now.openAt, or the time that was recorded before if the key had the same version.
+func (s *sightings) earliest(key string, now sighting) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if before := s.byKey.get(key); before.revision == revision {
-		openAt = min(openAt, before.openAt)
+	if before := s.byKey.get(key); before.revision == now.revision && before.holder == now.holder {
+		now.openAt = min(now.openAt, before.openAt)
 	}
-	s.byKey.set(key, sighting{revision, openAt}, maxSightings)
-	return openAt
+	s.byKey.set(key, now, maxSightings)
+	return now.openAt
 }
 
 // A cache is a map that forgets the keys that have not been set for longest.

@@ -242,7 +242,7 @@ func TestTakeoverByTryOverManyNames(t *testing.T) {
 	})
 }
 
-// Each try is by a new client, as in a cron job.
+// Each try is by a new client, which has no time to watch the holder, as in a serverless function.
 func TestWallClockTakeover(t *testing.T) {
 	const skew, expiry = time.Second, ttl + 2*time.Second + time.Millisecond
 	for _, c := range []struct {
@@ -267,7 +267,7 @@ func TestWallClockTakeover(t *testing.T) {
 			}
 			mustAcquire(t, client(c.holderSkew, c.holderError), "k", lock.WithManualRenewal())
 			time.Sleep(c.after)
-			l, err := client(c.trySkew, c.tryError).TryAcquire(t.Context(), "k")
+			l, err := client(c.trySkew, c.tryError).TryAcquire(within(t, time.Nanosecond), "k")
 			if c.granted && (err != nil || l.Token() != 2) || !c.granted && !errors.Is(err, lock.ErrHeld) ||
 				strings.Contains(fmtErr(err), "Config.MaxClockSkew") != c.advice {
 				t.Errorf("got %v", err)

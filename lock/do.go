@@ -43,7 +43,7 @@ func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *L
 }
 
 // TryDo is like Do, but acquires the lock as TryAcquire does. If the lock is held, it
-// returns a *HeldError without calling f.
+// returns a *HeldError without calling f. To replace a holder that has died, ctx must last for a TTL.
 func (c *Client) TryDo(ctx context.Context, name string, f func(context.Context, *Lease) error, opts ...Option) error {
 	return c.Do(ctx, name, f, append(slices.Clip(opts), try)...)
 }

@@ -12,7 +12,7 @@
 //	})
 //
 // [Client.Do] waits for the lock, renews its lease in the background and releases it.
-// [Client.TryDo] does not wait. [Client.Acquire] returns a [Lease] for the caller to
+// [Client.TryDo] does not wait for a live holder. [Client.Acquire] returns a [Lease] for the caller to
 // release. Options such as [WithMode] and [WithWaitLimit] apply to all of them.
 //
 // # Guarantees
@@ -22,15 +22,14 @@
 //
 //   - the store keeps its contract (see [Store]);
 //   - each process's clock runs at a rate within Config.MaxClockDriftPPM of true time;
-//   - that clock counts during a suspend, as it does on Linux and Windows, but not on macOS
-//     (see [SystemRuntime]);
+//   - that clock counts during a suspend, as it does on Linux, macOS and Windows (see [SystemRuntime]);
 //   - each client that sets Config.MaxClockSkew has a wall clock within that bound. Without the
 //     setting, wall clocks do not matter;
 //   - nobody deletes the keys of a live holder, or removes it with [Client.ForceRelease].
 //
 // Every grant has a greater token than all earlier ones, whatever the clocks do, unless the store has
-// lost a write, or the record was deleted or restored from a backup (see [ResetError]). Readers may have
-// the same token if no writer came between them.
+// lost a write, or the record was deleted or restored from a backup (see [ResetError]). Even then a client
+// grants no token that it knows to be old. Readers may have the same token if no writer came between them.
 //
 // Under the conditions above, only its holder writes a key while a lease lasts, so other clients cannot
 // cost it the lease. Near the store, and with the default RenewEvery and RequestTimeout, a holder survives
@@ -52,12 +51,13 @@
 // reader that it waits for. So a crowd needs a store with that capacity.
 //
 // A client takes over from a dead holder once it has observed no heartbeat for a TTL.
-// Clients that never live that long, such as cron jobs, need Config.MaxClockSkew.
+// A try stays that long if the holder seems to have died. Clients whose deadlines or wait
+// limits are all shorter, and that exit after one call, need Config.MaxClockSkew.
 //
 // # Reading the source
 //
 // Begin with core.go, which has the four rules and shows why leases never overlap. On top of it are
-// shared mode (shared.go, evict.go), order (queue.go), pauses between tries (backoff.go) and repeated
-// requests (repeat.go), which acquire.go puts together. docs/reference/lock-protocol.md specifies the
-// protocol for other languages.
+// shared mode (shared.go, evict.go), order (queue.go), pauses between tries (backoff.go), repeated
+// requests (repeat.go) and the takeover by a try (overdue.go), which acquire.go puts together.
+// docs/reference/lock-protocol.md specifies the protocol for other languages.
 package lock

@@ -62,9 +62,9 @@ type HeldError struct {
 	FreeIn time.Duration
 	// Waited reports that the wait limit was reached.
 	Waited bool
-	// NeedsWallClock reports that this client saw the lock for the first time, and cannot tell
-	// whether its holder is alive. If every client is that short-lived, a dead holder keeps the
-	// lock until all of them set Config.MaxClockSkew, or one of them waits for FreeIn.
+	// NeedsWallClock reports that Owner seems to have died, but that the call's deadline or wait limit
+	// left no time to make sure. If every call is that short, and each has a new Client, the lock stays
+	// taken until one of them can wait for FreeIn, or all of them set Config.MaxClockSkew.
 	NeedsWallClock bool
 }
 
@@ -78,7 +78,7 @@ func (e *HeldError) Error() string {
 	}
 	s += fmt.Sprintf("; without a renewal it is free in %s", e.FreeIn)
 	if e.NeedsWallClock {
-		s += " (if the holder has died, only a client that watches it that long, or has Config.MaxClockSkew, takes over)"
+		s += " (it seems to have died, but only a client that can wait that long, or has Config.MaxClockSkew, takes over)"
 	}
 	if e.Waited {
 		return ErrWaitLimit.Error() + ": " + s
@@ -107,11 +107,12 @@ const (
 	LostReset LostReason = "its record was deleted or restored from a backup"
 )
 
-// ResetError reports that the token of a lock has gone back. Tokens will be granted a second
-// time, and a resource that checks them rejects holders until they have caught up.
+// ResetError reports that the token in a lock's record has gone back. The client that has noticed goes on
+// above From. But it cannot know of later tokens, and a new client knows of none, so tokens may be granted
+// a second time. A resource that checks them then rejects holders until they have caught up.
 type ResetError struct {
 	Name     string
-	From, To uint64
+	From, To uint64 // the greatest token that the client had seen, and the one that the record would have granted
 }
 
 func (e *ResetError) Error() string {

@@ -97,7 +97,7 @@ func TestRefusalNamesReaderAnywhereInList(t *testing.T) {
 		run(t, string(mode), func(t *testing.T) {
 			mem := memory.New()
 			readAmongDeparted(t, mem, 20)
-			put(t, mem, "k", strings.Replace(stored(mem, "k"), `"readers"`, `"holder":{"id":"w","ttl_ms":3600000},"readers"`, 1))
+			put(t, mem, "k", strings.Replace(stored(mem, "k"), `"readers"`, `"holder":{"id":"w","ttl_ms":3600000,"renewed_ms":946684800000},"readers"`, 1))
 			for _, limit := range []time.Duration{0, 3 * ttl} {
 				_, err := newClient(t, mem, config("other")).Acquire(t.Context(), "k", lock.WithMode(mode), lock.WithWaitLimit(limit))
 				wantHeldBy(t, err, "reader")

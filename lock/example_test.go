@@ -129,7 +129,7 @@ func ExampleClient_Inspect() {
 	info, _ = client.Inspect(ctx, "nightly-report")
 	fmt.Println(info.Held(), "last token", info.Token)
 	// Output:
-	// true alice 10s
+	// true alice 30s
 	// false last token 1
 }
 
@@ -428,7 +428,7 @@ func Example_record() {
 	}
 	client, _ := lock.New(store, lock.Config{})
 	defer client.Close(ctx)
-	_, err = client.TryAcquire(ctx, "nightly-report")
+	_, err = client.Acquire(ctx, "nightly-report", lock.WithWaitLimit(time.Millisecond))
 	fmt.Println(errors.Is(err, lock.ErrHeld))
 	info, _ := client.Inspect(ctx, "nightly-report")
 	fmt.Println(info.Token, info.Mode, info.Holders[0].Owner, info.Holders[0].TTL, string(info.Data))

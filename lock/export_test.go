@@ -9,7 +9,7 @@ import (
 // MutexesFree reports whether every mutex of c becomes free. A Store or Runtime
 // calls it during a request: a mutex that its caller holds never becomes free.
 func (c *Client) MutexesFree() bool {
-	return allGetFree(&c.mu, &c.link.mu, &c.seen.mu, &c.past.mu, &c.calls.mu, &c.tasks.mu, &c.callbacks.mu, &c.onClose.mu, &c.onGiveUp.mu)
+	return allGetFree(&c.mu, &c.link.mu, &c.seen.mu, &c.past.mu, &c.tokens.mu, &c.calls.mu, &c.tasks.mu, &c.callbacks.mu, &c.onClose.mu, &c.onGiveUp.mu)
 }
 
 // MutexesFree is like Client.MutexesFree.

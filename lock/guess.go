@@ -14,7 +14,10 @@ func (a *call) guess() *view {
 	if !a.past.used && (cheap || a.o.deleteOnRelease || a.c.past.created.Load()) {
 		return &view{}
 	}
-	return a.past.left
+	if left := a.past.left; left != nil && (left.revision == "" || a.rt.Now() < left.seenAt+a.cfg.TTL/2) {
+		return left // table.write has the reason why an old one will not do
+	}
+	return nil
 }
 
 // maxPastGrants is the number of locks of which a client is certain to remember the last grant.

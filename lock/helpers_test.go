@@ -23,8 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fakeRuntime is the real runtime on the fake clock of a synctest bubble, which does
-// not cover CLOCK_BOOTTIME.
+// fakeRuntime is the real runtime on the fake clock of a synctest bubble, without its watch for a suspend.
 type fakeRuntime struct{ lock.SystemRuntime }
 
 func (fakeRuntime) Now() time.Duration { return fakeNow() }
@@ -406,9 +405,9 @@ func wantKeys(t *testing.T, mem *memory.Store, want ...string) {
 	}
 }
 
-// heldBy returns the record of a lock, a ticket or a reader whose holder never renews it.
+// heldBy returns the record of a lock, a ticket or a reader whose holder has just written it, and never renews it.
 func heldBy(id string, token uint64) string {
-	return fmt.Sprintf(`{"v":3,"token":%d,"holder":{"id":%q,"owner":%[2]q,"ttl_ms":9000}}`, token, id)
+	return fmt.Sprintf(`{"v":3,"token":%d,"holder":{"id":%q,"owner":%[2]q,"ttl_ms":9000,"renewed_ms":%d}}`, token, id, time.Now().UnixMilli())
 }
 
 func lostReason(err error) lock.LostReason {

@@ -58,9 +58,9 @@ func holderInfo(v *view) HolderInfo {
 
 // operate runs f, an operator's call, in a session whose requests give up like those of TryAcquire.
 func (c *Client) operate(ctx context.Context, verb, name string, f func(context.Context, *session) error) error {
-	s, err := c.newSession(name)
+	err := CheckName(name)
 	if err == nil {
-		err = f(context.WithValue(ctx, givesUpKey{}, true), s)
+		err = f(context.WithValue(ctx, givesUpKey{}, true), c.newSession(name))
 	}
 	if err != nil {
 		return fmt.Errorf("%s lock %q: %w", verb, name, err)

@@ -145,7 +145,7 @@ func TestInspectReturnsAllFields(t *testing.T) {
 			Attributes: map[string]string{"one": "1", "two": "2"},
 			Queue: []lock.WaiterInfo{
 				{ID: "w-1", Owner: "w", TTL: 7 * time.Second, Seq: 8, Mode: lock.Exclusive},
-				{ID: "r", Owner: "r", TTL: ttl, Mode: lock.Shared},
+				{ID: "r", Owner: "r", TTL: ttl, Renewed: time.Now(), Mode: lock.Shared},
 			},
 			Holders: []lock.HolderInfo{
 				{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3},

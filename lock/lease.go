@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 )
@@ -70,8 +71,8 @@ func (a *call) startLease(h *hold, g grant) (*Lease, error) {
 		a.c.callbacks.start(a.rt, l.warn)
 	}
 	a.cfg.Logger.Debug("lock granted", "lock", a.name, "token", g.token)
-	if g.token <= a.past.token && !a.o.deleteOnRelease {
-		l.reportReset(&ResetError{Name: a.name, From: a.past.token, To: g.token})
+	if a.reset != nil {
+		l.reportReset(a.reset)
 	}
 	return l, nil
 }
@@ -128,11 +129,15 @@ func (l *Lease) noteEnd() error {
 	l.mu.Unlock()
 	l.cancel(cause)
 	if lost, ok := errors.AsType[*LostError](cause); ok && first {
+		level := slog.LevelWarn
+		if l.s.rt.Now() < l.ValidUntil() { // nobody may take a valid lease, so it may have overlapped another
+			level = slog.LevelError
+		}
 		l.s.c.callbacks.start(l.s.rt, func() {
 			if hook := l.s.cfg.Hooks.Lost; hook != nil {
 				hook(l, lost)
 			}
-			l.s.cfg.Logger.Warn("lease lost", "lock", l.Name(), "token", l.token, "reason", lost.Reason, "error", lost)
+			l.s.cfg.Logger.Log(l.ctx, level, "lease lost", "lock", l.Name(), "token", l.token, "reason", lost.Reason, "error", lost)
 		})
 	}
 	return cause

@@ -646,7 +646,7 @@ func TestResetIsReportedOnce(t *testing.T) {
 	eachStore(t, func(t *testing.T, a, _ testClient) {
 		c, resets := watchingResets(t, a.store)
 		for _, step := range []struct{ record, want string }{
-			{`{"v":3,"token":49}`, ""}, {`{"v":3,"token":10}`, "k: 51 to 11"}, {"", "k: 12 to 1"},
+			{`{"v":3,"token":49}`, ""}, {`{"v":3,"token":10}`, "k: 51 to 11"}, {"", "k: 53 to 1"},
 		} {
 			if tamper(t, a.store, step.record); step.record == "" {
 				_ = a.store.Remove(t.Context(), "k")

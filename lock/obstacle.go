@@ -104,7 +104,7 @@ func (a *call) heldBy(v *view, token uint64) *HeldError {
 	firstSight := v.openAt >= a.began+v.Holder.ttl()
 	return &HeldError{
 		Name: a.name, Owner: v.Holder.Owner, Token: token, TTL: v.Holder.ttl(), FreeIn: max(0, v.openAt-a.rt.Now()),
-		NeedsWallClock: firstSight && (a.cfg.MaxClockSkew == 0 || v.Holder.ExpiresMillis == 0),
+		NeedsWallClock: firstSight && a.isOverdue(v) && (a.cfg.MaxClockSkew == 0 || v.Holder.ExpiresMillis == 0),
 	}
 }
 

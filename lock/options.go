@@ -22,6 +22,7 @@ type options struct {
 	data            *[]byte // to store with the grant, or nil
 	try             bool    // the call is TryAcquire or TryDo
 	scoped          bool    // the lease belongs to Do
+	onOverdue       func()  // if set, a try calls it instead of watching a holder that seems dead
 	err             error   // of an option with an invalid argument
 }
 
@@ -52,7 +53,8 @@ func WithMode(m Mode) Option { return func(o *options) { o.mode = m } }
 
 // WithWaitLimit bounds the wait for the lock. If d is zero or negative, the call acts like TryAcquire.
 // The error matches ErrWaitLimit, and is a *HeldError if the lock is known to be held. To finish its
-// requests, the call may take TTL/6 longer, at most 5 s.
+// requests, the call may take TTL/6 longer, at most 5 s. It takes a whole TTL to replace a holder that
+// has died, so a process that makes only one call needs a longer limit than that, or a try.
 func WithWaitLimit(d time.Duration) Option {
 	return func(o *options) { o.waitLimit = min(max(0, d), never/2) }
 }

@@ -100,7 +100,12 @@ func repeat[T any](ctx context.Context, r *repeater, request func(context.Contex
 	var failures atomic.Int32
 	var running group
 	began := rt.Now()
+	sendBy, expires := ctx.Value(sendByKey{}).(time.Duration)
 	for sentAt, again := began, ctx.Err() == nil; again; {
+		if expires && sentAt >= sendBy {
+			finish(errOldVersion)
+			break
+		}
 		copies++
 		repeated.Store(copies > 1)
 		inFlight, landed := context.WithCancel(requestCtx)
@@ -190,7 +195,7 @@ const quickRetries = 5
 // count from the first copy.
 //
 // Copies are few, because a store that has only stalled must work off all of them. With the default
-// TTL they go out after 0.5 s, and then at each fifth of the TTL. A renewal begins after a third of
+// TTL they go out after 1.5 s, and then at each fifth of the TTL. A renewal begins after a third of
 // the TTL, so the copy at three fifths gets it through an outage of half the TTL. A store that has
 // been slow gets no copy within two of its round trips.
 func (r *repeater) nextRepeat(last time.Duration) time.Duration {

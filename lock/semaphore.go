@@ -13,7 +13,8 @@ import (
 // locks, and is a *HeldError or Definite only if none was acquired.
 //
 // If no lock is free, the call waits for all of them, and at once releases any extra lease that it
-// wins. With Config.Fair it has a ticket for each, so callers are served in order.
+// wins. With Config.Fair it has a ticket for each, so callers are served in order. With a wait limit
+// of 0, it waits only for the holders that seem to have died, as TryAcquire does.
 func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option) (*Lease, error) {
 	if len(names) == 0 {
 		return nil, fmt.Errorf("acquire any lock: no names: %w", ErrRefused)
@@ -28,15 +29,17 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 	if 0 < limit && limit < never {
 		trying, stop = withTimeout(ctx, c.rt, limit, errOutOfTime)
 	}
-	l, errs := c.tryEach(trying, names, opts)
+	overdue := false
+	l, errs := c.tryEach(trying, names, append(slices.Clip(opts), func(o *options) { o.onOverdue = func() { overdue = true } }))
 	stop()
 	if l != nil {
 		return l, nil
 	}
-	if limit == 0 || errors.Is(errs[len(errs)-1], ErrRefused) {
+	last := errs[len(errs)-1]
+	if limit == 0 && !(overdue && errors.Is(last, ErrHeld)) || errors.Is(last, ErrRefused) {
 		return nil, joinErrors(errs)
 	}
-	if limit < never {
+	if 0 < limit && limit < never {
 		opts = append(slices.Clip(opts), WithWaitLimit(max(1, limit-(c.rt.Now()-began))))
 	}
 	l, more := c.awaitEach(ctx, names, opts)

@@ -16,22 +16,32 @@ type session struct {
 	repeater *repeater
 	began    time.Duration
 	deadline time.Duration // the end of the wait limit, or never
+	// sawOverdue is set once the session has seen a key whose holder seems to have died.
+	sawOverdue atomic.Bool
 }
 
-func (c *Client) newSession(name string) (*session, error) {
-	if err := CheckName(name); err != nil {
-		return nil, err
-	}
+// newSession returns a session for a name that CheckName has accepted.
+func (c *Client) newSession(name string) *session {
 	s := &session{c: c, name: name, began: c.rt.Now(), deadline: never}
 	s.repeater = &repeater{name: name, cfg: &c.cfg, ttl: c.cfg.TTL, link: &c.link, failure: new(atomic.Pointer[error])}
 	s.table = s.behind(0)
-	return s, nil
+	return s
+}
+
+// noteVersion learns from a version of one of the lock's keys.
+func (s *session) noteVersion(key string, v *view) {
+	if key == s.name {
+		s.c.tokens.note(key, v)
+	}
+	if s.isOverdue(v) {
+		s.sawOverdue.Store(true)
+	}
 }
 
 // behind returns a table for a client that has to let a number of others go first, and so polls less often.
 func (s *session) behind(others int) *table {
 	pace := func() pacer { return s.newBackoff(max(0, others)) }
-	return &table{store: s.repeater, rt: s.c.rt, cfg: &s.c.cfg, seen: &s.c.seen, pace: pace}
+	return &table{store: s.repeater, rt: s.c.rt, cfg: &s.c.cfg, seen: &s.c.seen, pace: pace, note: s.noteVersion}
 }
 
 // forLease returns a table whose requests are repeated often enough for a lease of ttl.

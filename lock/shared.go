@@ -47,7 +47,7 @@ func (a *call) enterAsWriter(ctx context.Context) (*hold, grant, error) {
 	}
 	err := a.inTurn(ctx, func(c claim, _ []string) error {
 		c.edit = func(r *record) error {
-			a.raiseToken(r)
+			a.raiseToken(r, a.leastTokens().writer)
 			if len(r.Readers) == 0 {
 				complete(r)
 			}
@@ -72,9 +72,6 @@ func (a *call) enterAsWriter(ctx context.Context) (*hold, grant, error) {
 	v, _ := h.latest()
 	return h, grant{v.Token, contentOf(&v.record)}, nil
 }
-
-// raiseToken makes sure that r's token is at least Config.FirstToken once 1 has been added to it.
-func (a *call) raiseToken(r *record) { r.Token = max(r.Token+1, a.cfg.FirstToken) - 1 }
 
 // awaitReaders keeps a writer that has no time left from taking the record, and keeping new readers out, in vain.
 // Near its deadline, it polls a sample of the readers of r until they have left, or returns a *HeldError.
@@ -127,8 +124,10 @@ func (a *call) list(ctx context.Context, c claim, ids []string) (*view, error) {
 	queued := a.mayBeListed
 	listed, err := a.update(ctx, a.name, c.guess, func(v *view) (*record, error) {
 		before = v.Readers
+		least := a.leastTokens()
 		if slices.Contains(v.Readers, a.id) { // by an earlier write, or by another reader
-			if v.ReadToken >= a.cfg.FirstToken {
+			if v.ReadToken >= least.reader {
+				a.reset = nil // the write that listed it may not have been its own
 				return nil, errUnchanged
 			} else if !a.isOpen(v) {
 				return nil, errRestart // to raise the token it would wait for a writer that waits for it
@@ -140,9 +139,9 @@ func (a *call) list(ctx context.Context, c claim, ids []string) (*view, error) {
 		if err != nil {
 			return nil, err
 		}
-		a.raiseToken(r)
+		a.raiseToken(r, least.writer)
 		r.Token++
-		if len(r.Readers) == 0 || r.ReadToken < a.cfg.FirstToken {
+		if len(r.Readers) == 0 || r.ReadToken < least.reader {
 			r.ReadToken = r.Token
 		}
 		r.Readers = slices.Concat(r.Readers, without(ids, r.Readers))

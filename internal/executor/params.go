@@ -272,7 +272,14 @@ func (r *Result) dropUncheckable() {
 		p.Recovery = 0
 		r.Unchecked[oracle.Recovery] = "stale reads or faulty clocks may cause an overlap at any time"
 	}
-	if len(r.Unchecked) > 0 {
+	// To a client with a wrong wall clock a live holder may seem dead, so any try may stay to watch it.
+	wrongClock := p.TryWatch > 0 && slices.ContainsFunc(r.Firings, func(x sim.Firing) bool {
+		return x.Fault.Effect == fault.ClockOffset || x.Fault.Effect == fault.ClockJump
+	})
+	if wrongClock {
+		p.TryRoundTrips = 0
+	}
+	if len(r.Unchecked) > 0 || wrongClock {
 		r.Params.Oracle = p.Encode()
 	}
 }

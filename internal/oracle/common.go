@@ -27,6 +27,9 @@ func (g Guarantees) Common(o Guarantees) Guarantees {
 		RevivesWriters: g.RevivesWriters || o.RevivesWriters,
 	}
 	// The remaining fields only extend a limit, and mean nothing without it.
+	if common.TryRoundTrips > 0 {
+		common.TryWatch = max(g.TryWatch, o.TryWatch)
+	}
 	if common.HandOff > 0 {
 		common.HandOffRoundTrips = max(g.HandOffRoundTrips, o.HandOffRoundTrips)
 		common.DeadWaiters = max(g.DeadWaiters, o.DeadWaiters)

@@ -45,6 +45,9 @@ type Guarantees struct {
 	// one poll interval and this many round trips of every client, because every other client may
 	// get to the store first. It needs CallLimit. 0 means no limit.
 	TryRoundTrips int `json:"try_round_trips"`
+	// TryWatch extends the limit of TryRoundTrips by this much once a client has been disturbed or a
+	// lease has expired, because a try then stays to watch a holder or waiter that may have died.
+	TryWatch time.Duration `json:"try_watch"`
 	// RenewEvery is the maximum interval between a running client's renewals of an automatically
 	// renewed lease. 0 means no limit.
 	RenewEvery time.Duration `json:"renew_every"`

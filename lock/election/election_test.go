@@ -42,7 +42,7 @@ func TestNewValidation(t *testing.T) {
 		{memory.New(), "x", election.Config{Lock: lock.Config{TTL: time.Nanosecond}}, "whole milliseconds"},
 		{pollingStore{memory.New()}, "x", election.Config{Lock: lock.Config{Fair: true}}, "does not implement lock.Scanner"},
 		{memory.New(), "x", election.Config{Grace: -1}, "Grace -1ns"},
-		{memory.New(), "x", election.Config{Grace: 8234 * time.Millisecond}, "Grace 8.234s and RenewEvery 1.666666666s"},
+		{memory.New(), "x", election.Config{Grace: 24700 * time.Millisecond}, "Grace 24.7s and RenewEvery 5s"},
 	} {
 		if _, err := election.New(c.store, c.name, c.cfg); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v does not say %q", err, c.want)

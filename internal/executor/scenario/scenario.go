@@ -126,6 +126,8 @@ const (
 	defaultDuration     = 2 * time.Minute
 	DefaultClients      = 5
 	DefaultLivenessTTLs = 6
+	// defaultTTL is part of the format of a scenario, and so does not follow the default of package lock.
+	defaultTTL = 10 * time.Second
 )
 
 // WithDefaults returns s with default values in the fields that are zero. The Workload gets its
@@ -139,7 +141,7 @@ func (s Scenario) WithDefaults() Scenario {
 	s.Locks = cmp.Or(s.Locks, 1)
 	s.LivenessTTLs = cmp.Or(s.LivenessTTLs, DefaultLivenessTTLs)
 	lease := lock.Config{
-		TTL:              s.TTL.D(),
+		TTL:              cmp.Or(s.TTL.D(), defaultTTL),
 		RenewEvery:       s.RenewEvery.D(),
 		PollEvery:        s.PollEvery.D(),
 		MaxClockDriftPPM: s.MaxClockDriftPPM,

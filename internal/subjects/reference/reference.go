@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -87,6 +88,7 @@ func withOrder(p claims, s subject.Settings) claims {
 	// A try that loses a race takes a ticket too, and so loses at most once to each other client. Without
 	// the queue, a distant try can lose until it gives up with ErrContended.
 	p.TryRoundTrips = 12
+	p.TryWatch = s.TTL + slowClockMargin(p)
 	p.StrictOrder = true
 	p.FairAfter = s.PollEvery
 	p.WaitGrants = 64 // only those that came earlier, and no workload has that many
@@ -119,6 +121,7 @@ func configFor(env subject.Env) lock.Config {
 	return lock.Config{
 		Owner: env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
 		RequestTimeout: requestTimeout(s), MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: env.Runtime,
+		Logger:    slog.New(slog.DiscardHandler), // the history has what went wrong
 		WallClock: func() time.Time { return time.Unix(0, 0).Add(env.Wall()) },
 	}
 }

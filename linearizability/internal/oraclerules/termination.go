@@ -4,6 +4,7 @@ package oraclerules
 // a blocking acquire must not give up too early (acquire-persists).
 
 import (
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -56,9 +57,21 @@ func (x *checker) limitOf(k *index.Call, p *timeline.Timeline, disturbances []hi
 	case k.GiveUpEvent >= 0:
 		return max(k.From, x.Events[k.GiveUpEvent].Time()), p.Oracle.CallLimit
 	case k.Try && undisturbed(disturbances, k.Client, k.From, k.Finished):
-		return k.From, tryLimit(p)
+		limit = tryLimit(p)
+		if limit > 0 && p.Oracle.TryWatch > 0 && x.mayHaveDied(disturbances, k.Finished) {
+			return k.From, limit + p.Oracle.TryWatch + limit // it is refused, watches, and tries again
+		}
+		return k.From, limit
 	}
 	return 0, 0
+}
+
+// mayHaveDied reports whether any client may have stopped renewing a key before the given time.
+func (x *checker) mayHaveDied(disturbances []history.Interval, until time.Duration) bool {
+	if slices.ContainsFunc(disturbances, func(i history.Interval) bool { return i.From <= until && i.To > 0 }) {
+		return true
+	}
+	return slices.ContainsFunc(x.Grants, func(g *index.Grant) bool { return min(g.Expire, g.Lost, g.Crash) <= until })
 }
 
 // tryLimit returns how long an undisturbed try may take, or 0 if there is no limit. The limit is

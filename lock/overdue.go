@@ -1,0 +1,150 @@
+package lock
+
+// This file lets a try replace a holder that has died.
+//
+// By rule 3 a client must see the same revision for a whole ttl, and a try that returns at once never
+// does. If each try is a new process, as with cron, a dead holder would keep the lock for ever. So a
+// try stays to watch a key that is overdue: one whose last renewal seems more than a ttl ago.
+//
+// That guess compares two wall clocks, but it decides only whether to wait. With a wrong clock, a try
+// waits for a live holder's next renewal, or leaves a dead holder to a later try.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// isOverdue reports whether the holder of v seems to have died. A renewal that has no date, or one that
+// is more than a ttl in the future, shows no sign of life either.
+func (s *session) isOverdue(v *view) bool {
+	return v.Holder != nil && s.cfg.WallClock().Sub(time.UnixMilli(v.Holder.RenewedMillis)).Abs() > v.Holder.ttl()
+}
+
+func (s *session) seemsAlive(v *view) bool { return v.Holder != nil && !s.isOverdue(v) }
+
+// A suspect is a version of a key that is overdue.
+type suspect struct {
+	*view
+	key string
+}
+
+// errAlive ends the watch of a try, because a client in its way is alive.
+var errAlive = errors.New("a client in the way is alive")
+
+// acquireOrTakeOver is acquire. If a try is refused and has seen an overdue key, it removes the dead
+// clients in its way, and tries once more.
+func (a *call) acquireOrTakeOver() (*Lease, error) {
+	l, err := a.acquire()
+	held, refused := errors.AsType[*HeldError](err)
+	if !refused || a.o.waitLimit > 0 || !a.sawOverdue.Load() {
+		return l, err
+	}
+	if a.o.onOverdue != nil {
+		a.o.onOverdue()
+		return nil, held
+	}
+	switch err := a.c.callOf(a.caller, a.name, a.o, never).removeDead(*held); {
+	case errors.Is(err, errAlive):
+		return nil, held
+	case err != nil:
+		return nil, fmt.Errorf("acquire lock %q: %w", a.name, err)
+	}
+	return a.c.callOf(a.caller, a.name, a.o, 0).acquire()
+}
+
+// removeDead watches all the suspects at once, and removes them when they have expired. It returns
+// errAlive if there is no point in trying again.
+func (a *call) removeDead(held HeldError) error {
+	ctx, cancel := context.WithCancelCause(context.WithValue(a.caller, givesUpKey{}, true))
+	defer cancel(nil)
+	defer a.c.onClose.add(func() { cancel(ErrClosed) })()
+	suspects, err := a.suspects(ctx)
+	if err != nil || len(suspects) == 0 {
+		return err
+	}
+	held.FreeIn = 0
+	for _, other := range suspects {
+		held.FreeIn = max(held.FreeIn, other.openAt-a.rt.Now())
+	}
+	if held.FreeIn >= timeLeft(ctx) {
+		// The caller will take this for a job that runs elsewhere, and so may every later one.
+		a.cfg.Logger.Error("the holder seems to have died, but the try's deadline is too near to take over",
+			"lock", a.name, "holder", held.Owner, "needs", held.FreeIn)
+		return errAlive
+	}
+	if hook := a.cfg.Hooks.Waiting; hook != nil {
+		hook(&held)
+	}
+	t := a.behind(len(suspects) - 1)
+	var failure error
+	var once sync.Once
+	_ = parallel(a.rt, len(suspects), func(i int) error {
+		if err := a.removeIfDead(ctx, t, suspects[i]); err != nil {
+			once.Do(func() { failure = err })
+			cancel(nil)
+		}
+		return nil
+	})
+	return failure
+}
+
+// suspects returns the overdue keys in the way of the call, or errAlive if a holder seems alive. A live
+// waiter does not count, because it may give up before it has watched the others for a ttl.
+func (a *call) suspects(ctx context.Context) (all []suspect, _ error) {
+	v, err := a.read(ctx, a.name)
+	if err != nil {
+		return nil, err
+	}
+	if len(v.Readers) == 0 && a.seemsAlive(v) {
+		return nil, errAlive
+	}
+	all = append(all, suspect{v, a.name})
+	if a.o.mode == Exclusive {
+		few := sample(v.Readers)
+		for _, ids := range [][]string{few, without(v.Readers, few)} {
+			keys, err := a.readerKeys(ctx, ids)
+			if err != nil {
+				return nil, err
+			} else if slices.ContainsFunc(keys, a.seemsAlive) {
+				return nil, errAlive
+			}
+			for i, key := range keys {
+				all = append(all, suspect{key, a.readerKey(ids[i])})
+			}
+		}
+	}
+	if a.cfg.Fair {
+		queue, err := a.tickets(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range a.inTheWay(queue) {
+			all = append(all, suspect{t.view, t.key})
+		}
+	}
+	return slices.DeleteFunc(all, func(other suspect) bool { return !a.isOverdue(other.view) }), nil
+}
+
+// removeIfDead waits until the key of a suspect is open, and removes its holder, so that the next client
+// need not wait again if this one is not granted the lock. It returns errAlive if the holder renews, or
+// if the lock is released or granted meanwhile: the job of a try has then run elsewhere.
+func (s *session) removeIfDead(ctx context.Context, t *table, other suspect) error {
+	_, err := t.update(ctx, other.key, other.view, func(v *view) (*record, error) {
+		switch {
+		case v.revision == other.revision && !s.isOpen(v):
+			return nil, errWait
+		case v.revision == other.revision && isTicket(other.key):
+			return nil, nil
+		case v.revision == other.revision:
+			return v.withoutHolder(), nil
+		case v.Holder != nil, other.key == s.name && (v.Evicted != other.Holder.ID || v.Token != other.Token):
+			return nil, errAlive
+		}
+		return nil, errUnchanged
+	})
+	return err
+}
