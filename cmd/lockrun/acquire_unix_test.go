@@ -80,6 +80,11 @@ func TestTakeoverWithShortWaitOnlyFromDeadHolder(t *testing.T) {
 		wantSerial(t, dir, 1)
 		kill(t, holder.cmd.Process.Pid, syscall.SIGKILL)
 		_, _ = holder.wait(t)
+		for expired := false; !expired; pollPause() {
+			list := start(t, append([]string{"list"}, s.flags("")[:4]...)...)
+			list.want(t, exitOK)
+			expired = t.Failed() || strings.Contains(list.stdout.String(), "expired")
+		}
 		start(t, s.flags("", slices.Concat([]string{shortWait}, work(dir, "once"))...)...).want(t, exitOK)
 		wantSerial(t, dir, 2)
 	}

@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -132,7 +133,7 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 	waiting, waitTimer, endWait := newWaitTimer(ctx, h.options, h.began)
 	defer endWait()
 	warnings := &warnings{off: h.noWarnings, logf: h.logf}
-	client, disconnect, err := h.connect(waiting, warnings)
+	client, disconnect, err := h.connect(waiting, warnings, waitTimer.hooks())
 	if err != nil {
 		return end, causeOr(ctx, err)
 	}
@@ -148,7 +149,7 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 	if h.conflictCode != exitOK { // otherwise only the host that runs the job may make cron send mail
 		warnings.show()
 	}
-	lease, err := acquirer{h.options, lock.SystemRuntime{}, client, waitTimer}.acquire(waiting)
+	lease, err := acquire(waiting, h.options, client, waitTimer)
 	earliestRelease := lock.SystemRuntime{}.Now() + h.atLeast
 	stop()
 	if err := causeOr(ctx, err); err != nil {
@@ -169,15 +170,22 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 }
 
 // connect opens the store and returns its client. disconnect closes both.
-func (h *holder) connect(ctx context.Context, w *warnings) (_ *lock.Client, disconnect func(context.Context), _ error) {
-	store, closeStore, err := h.open(ctx, connect.Options{TTL: h.ttl, Logger: slog.New(w)})
-	if err != nil {
+func (h *holder) connect(ctx context.Context, w *warnings, hooks lock.Hooks) (_ *lock.Client, disconnect func(context.Context), _ error) {
+	store, closeStore, err := h.open(ctx, connect.Options{TTL: h.ttl, AllowUnsafe: h.allowUnsafe, Logger: slog.New(w)})
+	if errors.Is(err, lock.ErrUnsafe) {
+		return nil, nil, errors.New(strings.ReplaceAll(err.Error(), "AllowUnsafe", "--allow-unsafe"))
+	} else if err != nil {
 		return nil, nil, err
 	}
 	var client *lock.Client
 	config, err := h.config(store)
 	if err == nil {
+		config.Hooks = hooks
 		config.Hooks.RenewEnd = h.onRenewal
+		config.Hooks.Reset = func(reset *lock.ResetError) {
+			h.logf("%s", strings.ReplaceAll(reset.Error(), "FirstToken", "--first-token"))
+		}
+		config.Logger = slog.New(slog.DiscardHandler) // lockrun reports a lost lease itself
 		client, err = lock.New(store, config)
 	}
 	if err != nil {

@@ -59,7 +59,7 @@ func TestUsageErrors(t *testing.T) {
 		{"--backend nats --lock a --at-least -1s -- ./job", "--at-least is -1s"},
 		{"--backend nats --lock a --first-token 4611686018427387905 -- ./job", "--first-token is 4611686018427387905"},
 		{"--backend nats --lock a -E 256 -- ./job", "--conflict-exit-code is 256"},
-		{"--backend nats --lock a --frob -- ./job", "lockrun takes --at-least, --backend"},
+		{"--backend nats --lock a --frob -- ./job", "lockrun takes --allow-unsafe, --at-least, --backend"},
 	} {
 		if code, _, stderr := lockrun(strings.Fields(c.line)...); code != exitInternal || !strings.Contains(stderr, c.says) {
 			t.Errorf("lockrun %s: exit code %d, %q; want %q", c.line, code, stderr, c.says)

@@ -131,7 +131,8 @@ func (o *operator) command(op operation, cmd *cobra.Command) *cobra.Command {
 		if cmd.Flag("holder") != nil && len(o.holders) == 0 {
 			return errors.New("--holder is required; lockrun inspect shows the IDs")
 		}
-		settings := connect.Options{Existing: true, TTL: defaultTTL, Logger: slog.New(slog.DiscardHandler)}
+		// These commands grant no lock, so they need no safe store.
+		settings := connect.Options{Existing: true, AllowUnsafe: true, TTL: defaultTTL, Logger: slog.New(slog.DiscardHandler)}
 		store, closeStore, err := o.open(cmd.Context(), settings)
 		if err != nil {
 			return err

@@ -28,13 +28,13 @@ type options struct {
 	maxClockSkew time.Duration // 0 if wall clocks are not used
 	firstToken   uint64
 	conflictCode int
+	allowUnsafe  bool
 	noWarnings   bool
 	command      []string
 }
 
 const (
-	// defaultTTL is longer than the library's: killing a job over an outage of a few
-	// seconds costs more than a longer wait after a rare crash.
+	// defaultTTL is the library's.
 	defaultTTL = 30 * time.Second
 	// minTTL leaves 100 ms to kill a job, even on a busy host.
 	minTTL = time.Second
@@ -52,7 +52,8 @@ const (
 	defaultGraceDivisor = 10
 	// maxGraceDivisor bounds --grace, so that a failed renewal can still be retried.
 	maxGraceDivisor = 3
-	// maxRenewEvery bounds how long --try takes to see that a holder is alive.
+	// maxRenewEvery bounds how long a job runs on after a force-release, and how long --try
+	// takes to see that a holder with a wrong clock is alive.
 	maxRenewEvery = 5 * time.Second
 	// maxPollEvery bounds how late a release is noticed on a store that cannot watch.
 	// One read a second costs less than a job that starts late.
@@ -67,14 +68,15 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.IntVar(&o.semaphore, "semaphore", 1, "number of commands that may run concurrently; if jobs differ, the greatest applies")
 	fl.BoolVar(&o.try, "try", false, "fail instead of waiting if the holder is alive")
 	fl.DurationVar(&o.wait, "wait", 0, "maximum time to wait for the lock; 0 is like --try (default no limit)")
-	fl.DurationVar(&o.maxClockSkew, "max-clock-skew", 0, "how far this host's clock may be from true time; if all jobs pass it, --try answers at once (default: do not rely on the clock)")
+	fl.DurationVar(&o.maxClockSkew, "max-clock-skew", 0, "how far this host's clock may be from true time; if all jobs pass it, a dead holder is replaced at once (default: do not rely on the clock)")
 	fl.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotGranted, "exit code if the lock was not granted")
 	fl.DurationVar(&o.ttl, "ttl", defaultTTL, "lease duration: how long others wait if this host dies")
 	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/10)")
 	fl.DurationVar(&o.atLeast, "at-least", 0, "minimum time to hold the lock, even if the command exits sooner")
 	fl.Uint64Var(&o.firstToken, "first-token", 0, "least fencing token to grant, as after a restore or a move")
 	fl.StringVar(&o.owner, "owner", "", "holder name shown to other clients (default HOST/PID)")
-	fl.BoolVar(&o.noWarnings, "no-warnings", false, "do not warn about server settings that can lose locks")
+	fl.BoolVar(&o.allowUnsafe, "allow-unsafe", false, "use a store that can lose writes, and so give the lock to two jobs")
+	fl.BoolVar(&o.noWarnings, "no-warnings", false, "do not warn about the server's settings, or of the risks of --allow-unsafe")
 	_ = cmd.RegisterFlagCompletionFunc("owner", cobra.NoFileCompletions) // the flag exists
 }
 

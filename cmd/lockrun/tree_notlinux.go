@@ -4,7 +4,7 @@ package main
 
 import "syscall"
 
-// clockIsShared is false because the clock of lock.SystemRuntime starts with this process.
+// clockIsShared is false because a job has no /proc/uptime to read the clock of lock.SystemRuntime from.
 const clockIsShared = false
 
 // signal sends s to the job's group. If the first process has left that, as

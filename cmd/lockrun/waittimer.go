@@ -3,7 +3,11 @@ package main
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/lockproof/lockproof/lock"
 )
 
 const (
@@ -25,6 +29,12 @@ type waitTimer struct {
 	waitEnds time.Time
 	silence  time.Duration // how long the next answer may take, once the wait is over
 	timer    *time.Timer   // nil if the wait has no limit
+
+	// trying is set for the try that ends the wait. A wait may end with what it has seen long before.
+	trying atomic.Bool
+
+	mu  sync.Mutex
+	due time.Time // of the next answer, once the wait is over
 }
 
 // newWaitTimer limits a wait that began at the given time. The context is canceled with errSilent. The
@@ -49,7 +59,22 @@ func (w *waitTimer) left() time.Duration { return time.Until(w.waitEnds) }
 
 // answered notes an answer of the store, and that the next one is not due before pause has passed.
 func (w *waitTimer) answered(pause time.Duration) {
-	if w.left() <= 0 {
-		w.timer.Reset(pause + w.silence)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if due := time.Now().Add(pause + w.silence); w.left() <= 0 && due.After(w.due) {
+		w.due = due
+		w.timer.Reset(time.Until(due))
+	}
+}
+
+// hooks returns the hooks by which a client tells w of the store's answers.
+func (w *waitTimer) hooks() lock.Hooks {
+	return lock.Hooks{
+		Waiting: func(held *lock.HeldError) { w.answered(held.FreeIn) },
+		Waited: func(_ string, _ time.Duration, err error) {
+			if w.trying.Load() && errors.Is(err, lock.ErrHeld) {
+				w.answered(0)
+			}
+		},
 	}
 }

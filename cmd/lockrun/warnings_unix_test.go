@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-func TestWarnings(t *testing.T) {
+func TestUnsafeStore(t *testing.T) {
 	slow.Test(t)
 	s := startNATS(t)
 	conn, err := nats.Connect("nats://" + s.address)
@@ -28,9 +28,15 @@ func TestWarnings(t *testing.T) {
 	if _, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "locks", Storage: jetstream.MemoryStorage}); err != nil {
 		t.Fatal(err)
 	}
+	refused := start(t, s.flags("", "--try", "-E", "0", "--", "true")...)
+	if refused.want(t, exitInternal); !strings.Contains(refused.stderr.String(), "--allow-unsafe") {
+		t.Errorf("the error does not name the flag: %s", &refused.stderr)
+	}
+	start(t, append([]string{"list"}, s.flags("")[:4]...)...).want(t, exitOK)
+
 	check := func(flags string, code, warnings int) {
 		t.Helper()
-		p := start(t, s.flags("", strings.Fields(flags+" -- true")...)...)
+		p := start(t, s.flags("", strings.Fields(flags+" --allow-unsafe -- true")...)...)
 		p.want(t, code)
 		text := p.stderr.String()
 		if strings.Count(text, `lockrun: warning: nats: bucket "locks" is in memory`) != warnings || warnings == 0 && text != "" {
@@ -42,7 +48,7 @@ func TestWarnings(t *testing.T) {
 	check("--no-warnings", exitOK, 0)
 
 	dir := t.TempDir()
-	holder := start(t, append(s.flags("", "--ttl", "6s"), work(dir, "obey")...)...)
+	holder := start(t, append(s.flags("", "--allow-unsafe", "--ttl", "6s"), work(dir, "obey")...)...)
 	await(t, dir, "work")
 	check("--try", exitNotGranted, 1)
 	check("--try -E 0", exitOK, 0) // cron must send no mail
