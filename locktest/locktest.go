@@ -34,6 +34,7 @@
 package locktest
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"runtime"
@@ -43,6 +44,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/backend/linked"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
@@ -80,14 +82,16 @@ func RunProgram(t *testing.T, command []string, options ...Option) {
 	if len(command) == 0 {
 		t.Fatal("locktest: RunProgram: the command is empty")
 	}
-	program, err := world.Command(t.Context(), scenario.CommandPrefix+strings.Join(command, " "), command...)
+	c := &config{backendName: scenario.BackendSim}
+	c.apply(t, options)
+	program, err := world.Command(t.Context(), *cmp.Or(c.backend, new(backend.Kind)), scenario.CommandPrefix+strings.Join(command, " "), command...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	run(t, program, options...)
+	c.run(t, program)
 }
 
-// run implements Run and RunProgram.
+// run implements Run.
 func run(t *testing.T, subject subjects.Subject, options ...Option) {
 	t.Helper()
 	c := &config{backendName: scenario.BackendSim}
@@ -112,6 +116,9 @@ func (c *config) apply(t *testing.T, options []Option) {
 		t.Fatal("locktest: On: the backend has no name")
 	case c.backend == nil && !scenario.Simulated(c.backendName):
 		c.backend = new(linked.Find(needsServer{t}, c.backendName))
+	}
+	if c.backend != nil && c.backend.Notice() != "" {
+		t.Log(c.backend.Notice())
 	}
 }
 

@@ -97,10 +97,10 @@ jobs:
         run: |
           docker compose up --detach --wait
           cat >>"$GITHUB_ENV" <<END
-          NATS_URL=nats://127.0.0.1:4222
+          LOCKPROOF_NATS_URL=nats://127.0.0.1:4222
           LOCKPROOF_DYNAMODB_ENDPOINT=http://127.0.0.1:8000
-          MONGODB_URI=mongodb://127.0.0.1:27017/?replicaSet=rs0
-          FIRESTORE_EMULATOR_HOST=127.0.0.1:8080
+          LOCKPROOF_MONGODB_URL=mongodb://127.0.0.1:27017/?replicaSet=rs0
+          LOCKPROOF_FIRESTORE_HOST=127.0.0.1:8080
           END
       - name: Test the store contract
         run: go test ./tests/conformance -timeout 30m -run '^TestAllBackends$/^(nats|dynamodb|mongodb|docstore-.*|kubernetes.*)$'

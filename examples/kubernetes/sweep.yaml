@@ -27,7 +27,7 @@ spec:
           image: registry.example.com/locksim
           # For probes: [sweep, start, --name, nightly, --probe, --backend, redis, --subject, "exec:/mylock"]
           args: [sweep, start, --name, nightly, --seeds, "1000000"]
-          # NATS_URL and the credentials.
+          # LOCKPROOF_NATS_URL and the credentials.
           envFrom:
             - secretRef: {name: lockproof-nats}
           volumeMounts:

@@ -60,7 +60,7 @@ func needTracing(t *testing.T) {
 }
 
 func fileLock(t *testing.T, quirk string) subjects.Subject {
-	subject, err := world.Command(t.Context(), "exec:test", os.Args[0], "adapter", quirk, "", t.TempDir())
+	subject, err := world.Command(t.Context(), backend.Kind{}, "exec:test", os.Args[0], "adapter", quirk, "", t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

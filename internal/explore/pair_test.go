@@ -97,7 +97,7 @@ func TestPairOfProgramsStartsBoth(t *testing.T) {
 	slow.Test(t)
 	address := serveLocks(t)
 	program := func(quirk string) subjects.Subject {
-		s, err := world.Command(t.Context(), quirk, os.Args[0], "adapter", quirk, address, t.TempDir())
+		s, err := world.Command(t.Context(), backend.Kind{}, quirk, os.Args[0], "adapter", quirk, address, t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}

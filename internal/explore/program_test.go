@@ -255,7 +255,7 @@ func serveLocks(t *testing.T) string {
 func probeProgram(ctx context.Context, t *testing.T, quirk string, c explore.Config) (s *explore.Summary, processes int, err error) {
 	slow.Test(t)
 	address, dir := serveLocks(t), t.TempDir()
-	subject, err := world.Command(t.Context(), "exec:test", os.Args[0], "adapter", quirk, address, dir)
+	subject, err := world.Command(t.Context(), backend.Kind{}, "exec:test", os.Args[0], "adapter", quirk, address, dir)
 	if err != nil {
 		t.Fatal(err)
 	}

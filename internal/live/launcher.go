@@ -15,6 +15,8 @@ type Launcher struct {
 	Files *Files
 	// Clock, if not nil, is the wall clock of the processes.
 	Clock *faketime.Clock
+	// Env is the environment of StartProcess. If it is nil, the program inherits that of this process.
+	Env []string
 }
 
 // start is like child.Start.

@@ -67,7 +67,10 @@ func (l Launcher) StartProcess(command []string) (*Process, error) {
 	if len(command) == 0 {
 		return nil, errors.New("live: no command")
 	}
-	p := newProcess(command, os.Environ())
+	if l.Env == nil {
+		l.Env = os.Environ()
+	}
+	p := newProcess(command, l.Env)
 	stdin, in, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("live: %w", err)

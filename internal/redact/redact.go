@@ -105,7 +105,7 @@ func (r *Redactor) AddVariables(environ []string) {
 		env[name] = value
 		switch {
 		case name == "LOCKPROOF_TOKEN": // a fencing token
-		case isSecret(name, value), name == "KUBECONFIG" && strings.Contains(value, "\n"): // the file, not its name
+		case isSecret(name, value), strings.HasSuffix(name, "KUBECONFIG") && strings.Contains(value, "\n"): // the file, not its name
 			r.Add(value)
 		case addressVariable.MatchString(asVariable(name)):
 			r.addAddress(value)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/sim"
@@ -79,6 +80,9 @@ func replayFolderLine(dir string, s scenario.Scenario) string {
 	line := "locksim replay " + humanize.ShellQuote(dir)
 	if s.StartsCommand() {
 		line += " --allow-exec"
+	}
+	if strings.HasPrefix(s.Backend, backend.TCPPrefix) {
+		line += " --backend " + humanize.ShellQuote(s.Backend)
 	}
 	return line
 }

@@ -20,7 +20,7 @@ import (
 )
 
 var natsKind = backend.Kind{
-	Name: "nats", Summary: "NATS JetStream, embedded, or NATS_URL",
+	Name: "nats", Variable: local.NATSVariable, Summary: "NATS JetStream, embedded, or " + local.NATSVariable,
 	Faults: serverFaults, Protocol: backend.NATS, Open: openNATS,
 	Attach: setup.AttachWith(dialNATS), Restarts: func() bool { return local.NATSURL() == "" },
 }
@@ -34,7 +34,7 @@ func dialNATS(ctx context.Context, s subject.Server, o backend.Options) (*backen
 	return (&natsInstance{o: o}).connect(ctx, 0, u.String())
 }
 
-// natsInstance is the server at NATS_URL, or one or more embedded servers. It spreads its clients
+// natsInstance is the server in local.NATSVariable, or one or more embedded servers. It spreads its clients
 // over them. Each client knows only one server, so it is cut off while that one is down.
 type natsInstance struct {
 	o           backend.Options

@@ -15,8 +15,11 @@ import (
 // onServer returns the backend on the server of package local that has the same name.
 func onServer(name string, protocol live.Protocol, summary string) backend.Kind {
 	server, _ := local.FindKind(local.Kinds(), name)
+	if server.Variable != "" {
+		summary += ", or " + server.Variable
+	}
 	return backend.Kind{
-		Name: name, Server: name, Summary: summary, Faults: serverFaults, Protocol: protocol,
+		Name: name, Server: name, Variable: server.Variable, Summary: summary, Faults: serverFaults, Protocol: protocol,
 		NoStore: true, NeedsSDK: true, Restarts: server.IsChild,
 		Open: func(ctx context.Context, o backend.Options) (backend.Instance, error) {
 			return openServer(ctx, server, o)
@@ -66,7 +69,10 @@ func openOn(ctx context.Context, server local.Kind, p *local.Process, o backend.
 
 // storeOnly returns a backend that is of no use without its store. Only package sdk can open it.
 func storeOnly(name, server, faults string, protocol live.Protocol, summary string) backend.Kind {
-	return backend.Kind{Name: name, Server: server, Summary: summary, Faults: faults, Protocol: protocol, NoStore: true, NeedsSDK: true}
+	known, _ := local.FindKind(local.Kinds(), server)
+	return backend.Kind{
+		Name: name, Server: server, Variable: known.Variable, Summary: summary, Faults: faults, Protocol: protocol, NoStore: true, NeedsSDK: true,
+	}
 }
 
 // kindClusterKind returns the backend on a cluster in Docker. Only package sdk can open it.
@@ -78,7 +84,7 @@ func kindClusterKind() backend.Kind {
 
 // firestoreKind returns the backend on the Firestore emulator, which would lose its data in a restart.
 func firestoreKind() backend.Kind {
-	k := onServer("firestore", "", "the Firestore emulator, or FIRESTORE_EMULATOR_HOST")
+	k := onServer("firestore", "", "the Firestore emulator")
 	k.Name, k.Restarts = "docstore-firestore", nil
 	return k
 }

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"os"
 	"runtime"
+	"sync"
 	"testing"
 	"time"
 )
@@ -24,13 +25,21 @@ func Enabled() bool {
 	return v != "" && v != "0"
 }
 
-// Test skips the calling test unless slow tests are enabled.
+// Test skips the calling test unless slow tests are enabled. It also keeps the test off the store of the user's lockrun.
 func Test(t testing.TB) {
 	t.Helper()
 	if !Enabled() {
 		t.Skip("slow, or needs more than Go; set " + Variable + "=1 to run it")
 	}
+	forgetStores()
 }
+
+// forgetStores unsets the variables that select a server for tests, but may have been exported for lockrun.
+var forgetStores = sync.OnceFunc(func() {
+	for _, name := range []string{"LOCKPROOF_DYNAMODB_ENDPOINT", "LOCKPROOF_POSTGRES_URL", "LOCKPROOF_REDIS_URL"} {
+		_ = os.Unsetenv(name) // it fails only for an invalid name
+	}
+})
 
 // Simulation is Test for a long simulation, which is also skipped under the race
 // detector: it runs one goroutine at a time, and would take many times as long.

@@ -42,12 +42,6 @@ func TestConnectBackendsMatchTestbed(t *testing.T) {
 			t.Errorf("%s: add it to package connect or to serversOnly", k.Name)
 		}
 	}
-	for _, s := range container.Kinds() {
-		k, err := connect.Find(s.Name)
-		if err == nil && k.Variable != s.Variable {
-			t.Errorf("%s: package servers reads %s, but connect reads %s", s.Name, s.Variable, k.Variable)
-		}
-	}
 }
 
 // serve starts a server and returns its address.

@@ -24,7 +24,7 @@ import (
 func startEtcd(t *testing.T, options ...string) *container.Server {
 	t.Helper()
 	slow.Test(t)
-	t.Setenv("ETCDCTL_ENDPOINTS", "")
+	t.Setenv("LOCKPROOF_ETCD_URL", "")
 	process, err := local.Etcd.Start(t.Context(), options...)
 	require.Server(t, "etcd", err)
 	srv := container.Child("etcd", process)

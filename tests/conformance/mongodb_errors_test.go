@@ -212,7 +212,7 @@ func TestMongoDBDisconnectedClientIsUnavailable(t *testing.T) {
 func TestMongoDBAuthenticationFailureIsReported(t *testing.T) {
 	connectMongoDB(t, "")
 	if shared(t, "mongodb").Local() == nil {
-		t.Skip("the server of MONGODB_URI may know the user")
+		t.Skip("the server of LOCKPROOF_MONGODB_URL may know the user")
 	}
 	client, err := mongo.Connect(options.Client().ApplyURI(shared(t, "mongodb").URL()).SetAuth(options.Credential{Username: "u", Password: "p"}))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 func TestMongoDBOpenWarnsOfUnjournaledMajority(t *testing.T) {
 	slow.Test(t)
-	t.Setenv("MONGODB_URI", "")
+	t.Setenv("LOCKPROOF_MONGODB_URL", "")
 	t.Setenv("LOCKPROOF_DOCKER", "off")
 	srv, err := container.Start(t.Context(), "mongodb")
 	require.Server(t, "mongodb", err)

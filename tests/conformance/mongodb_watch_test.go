@@ -27,7 +27,7 @@ func watchingMongoDB(t testing.TB, collection *mongo.Collection) *mongodb.Store 
 	t.Helper()
 	store := openMongoDB(t, collection, mongodb.Config{})
 	if !store.Capabilities().Watch {
-		t.Skip("the server of MONGODB_URI has no change streams")
+		t.Skip("the server of LOCKPROOF_MONGODB_URL has no change streams")
 	}
 	return store
 }

@@ -47,7 +47,7 @@ func startClients(t *testing.T, backendName string, command ...string) (clients 
 	conn, err := server.Connect(t.Context(), 0, server.Address(0))
 	must(t, err)
 	conn.Close()
-	s, err := world.Command(t.Context(), "library", command...)
+	s, err := world.Command(t.Context(), backend.Kind{}, "library", command...)
 	must(t, err)
 	for i := range clients {
 		process, err := live.StartProcess(s.Program.Command)

@@ -15,7 +15,7 @@ import (
 
 func TestNATSReference(t *testing.T) {
 	liveTest(t)
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	r, err := random.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,lose-request,lose-reply,duplicate-request,crash", 500*time.Millisecond, 3*time.Second), sdk.All()...)
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func TestNATSReference(t *testing.T) {
 
 func TestNATSElection(t *testing.T) {
 	liveTest(t)
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	s := liveScenario(t, "nats", "clock,network,lose-request,lose-reply,duplicate-request,crash", 500*time.Millisecond, 3*time.Second)
 	s.Subject = reference.Election().Name
 	r, err := random.Run(t.Context(), reference.Election(), s, sdk.All()...)
@@ -40,7 +40,7 @@ func TestNATSElection(t *testing.T) {
 
 func TestInterruptBeforeStartCleansUp(t *testing.T) {
 	liveTest(t)
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r, err := random.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock", 300*time.Millisecond, time.Minute), sdk.All()...)
@@ -51,7 +51,7 @@ func TestInterruptBeforeStartCleansUp(t *testing.T) {
 
 func TestNATSGetPutRace(t *testing.T) {
 	liveTest(t)
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	race, _ := races.Find("nats-get-put")
 	r, err := race.Play(t.Context(), race.Server, sdk.All()...)
 	if err != nil {
@@ -67,7 +67,7 @@ func TestNATSGetPutRace(t *testing.T) {
 
 func TestInterruptCleansUp(t *testing.T) {
 	liveTest(t)
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 	defer cancel()
 	r, err := random.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock,crash", 300*time.Millisecond, time.Minute), sdk.All()...)

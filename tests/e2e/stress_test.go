@@ -102,7 +102,7 @@ func child(t *testing.T, role string, env ...string) *exec.Cmd {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestChild$", "-test.v")
-	cmd.Env = append(append(os.Environ(), roleVariable+"="+role, "NATS_URL="), env...)
+	cmd.Env = append(append(os.Environ(), roleVariable+"="+role, "LOCKPROOF_NATS_URL="), env...)
 	return cmd
 }
 

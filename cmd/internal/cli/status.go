@@ -71,6 +71,7 @@ type Status struct {
 	midLine bool          // whether the command has begun a line and not ended it
 	wrote   time.Time     // when the command last wrote
 	stopped bool
+	printed sync.Map // the lines of PrintOnce
 }
 
 // NewStatus returns a Status that shows nothing yet. The caller must call Stop.
@@ -176,6 +177,13 @@ func (s *Status) erase() {
 
 // Stderr returns standard error, for lines that appear above the progress.
 func (s *Status) Stderr() io.Writer { return &aboveStatus{s, s.stderr} }
+
+// PrintOnce prints a diagnostic on standard error, unless it has done so before.
+func (s *Status) PrintOnce(text string) {
+	if _, again := s.printed.LoadOrStore(text, true); !again {
+		fmt.Fprintln(s.Stderr(), Line(text))
+	}
+}
 
 // aboveStatus is a stream that may share its terminal or log with a Status.
 type aboveStatus struct {

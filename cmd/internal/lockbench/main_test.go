@@ -101,7 +101,7 @@ func TestNATSPassword(t *testing.T) {
 	guarded.Start()
 	defer guarded.WaitForShutdown()
 	defer guarded.Shutdown()
-	t.Setenv("NATS_URL", "nats://"+guarded.Addr().String())
+	t.Setenv("LOCKPROOF_NATS_URL", "nats://"+guarded.Addr().String())
 	t.Setenv("NATS_USER", "ann")
 	t.Setenv("NATS_PASSWORD", "WR0NG")
 	if code, _, stderr := lockbench("acquire", "--json", "-"); code != exitCannotRun || !strings.Contains(stderr, "Authorization") || strings.Contains(stderr, "WR0NG") {

@@ -44,7 +44,7 @@ func TestSignalInterruptsBenchmark(t *testing.T) {
 			var stdout, stderr bytes.Buffer
 			cmd := exec.CommandContext(ctx, os.Args[0], append(c.args, "--json", "result.json")...)
 			cmd.Dir, cmd.Stdout, cmd.Stderr = work, &stdout, &stderr
-			cmd.Env = append(os.Environ(), "TMPDIR="+temp, "NATS_URL=", commandVariable+"=1")
+			cmd.Env = append(os.Environ(), "TMPDIR="+temp, "LOCKPROOF_NATS_URL=", commandVariable+"=1")
 			cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 			// Handle the signal, or under nohup the child would inherit it as ignored.
 			heard := make(chan os.Signal, 1)

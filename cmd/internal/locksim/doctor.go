@@ -107,6 +107,11 @@ func (f *doctorFlags) run(cmd *cobra.Command, names []string) error {
 	if f.install && !lookup.IsFull() && slices.Contains(names, backend.KindCluster) {
 		return lookup.HandOver(cmd.Context(), "pulling the image of kind")
 	}
+	for _, k := range kinds {
+		if f.start || strings.HasPrefix(k.Name, backend.TCPPrefix) {
+			lookup.Announce(cmd.Context(), k.Name)
+		}
+	}
 	if f.install {
 		if err := install(cmd.Context(), kinds, len(names) > 0, cmd.ErrOrStderr()); err != nil {
 			return err

@@ -232,7 +232,7 @@ func TestLiveRunErrorIsInEveryOutput(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("NATS_URL", "nats://"+closedAddr)
+	t.Setenv("LOCKPROOF_NATS_URL", "nats://"+closedAddr)
 	code, stdout, stderr := locksim("run", "--json", "x.json", "--junit", "x.xml")
 	if code != exitCannotRun || !strings.Contains(stdout, "mutual-exclusion") || !strings.Contains(stderr, "could not be run") {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)

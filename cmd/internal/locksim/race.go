@@ -23,6 +23,7 @@ func showRace(cmd *cobra.Command, r races.Race, o *outputFlags) error {
 	if err := checkFolder(o.dir); err != nil {
 		return err
 	}
+	lookup.Announce(cmd.Context(), r.Server)
 	dir := filepath.Clean(cmp.Or(o.dir, filepath.Join("runs", r.Name)))
 	simulated, err := showRaceOn(cmd, r, scenario.BackendSim, outputFlags{dir: cmp.Or(o.dir, dir+"-sim"), verbose: o.verbose})
 	if err == nil && r.Server != "" {

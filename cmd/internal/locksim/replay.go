@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/races"
@@ -28,6 +30,7 @@ import (
 // replayFlags are the flags of locksim replay.
 type replayFlags struct {
 	shrink, allowExec bool
+	backend           string
 	output            outputFlags
 }
 
@@ -62,7 +65,21 @@ then plays the same script. nats-get-put also runs on a real server.`,
 	cmd.Flags().BoolVar(&f.shrink, "shrink", false, "remove faults, clients and time from a failing simulated run, as long as it still fails")
 	f.output.register(cmd.Flags())
 	cmd.Flags().BoolVar(&f.allowExec, "allow-exec", false, "allow a scenario to start the programs that it names")
+	cmd.Flags().StringVar(&f.backend, "backend", "", "your server, as "+lookup.TCPBackend+", if the run was on one")
 	return cmd
+}
+
+// chooseServer gives s the server in --backend. A file may come from anywhere, so the addresses in it are never used.
+func (f *replayFlags) chooseServer(s *scenario.Scenario) error {
+	switch given := strings.HasPrefix(s.Backend, backend.TCPPrefix); {
+	case given && !strings.HasPrefix(f.backend, backend.TCPPrefix):
+		return fmt.Errorf("the scenario ran on the server %s; name yours with --backend %s", s.Backend, lookup.TCPBackend)
+	case given:
+		s.Backend = f.backend
+	case f.backend != "":
+		return errors.New("--backend is only for a scenario that ran on " + lookup.TCPBackend)
+	}
+	return nil
 }
 
 func (f *replayFlags) run(cmd *cobra.Command, path string) error {
@@ -76,6 +93,9 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	s, recorded, err := readRecording(cmd.Context(), path)
 	if err != nil {
 		return err
+	}
+	if err := f.chooseServer(&s); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	switch {
 	case f.shrink && s.Kind.IsProbe():

@@ -172,6 +172,11 @@ func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
 	if err != nil {
 		return err
 	}
+	changed := cmd.Flags().Changed
+	simOnly := f.backend != "" || changed("seed") || changed("seeds") || changed("budget") || changed("faults") || changed("clock-rate")
+	if !simOnly {
+		lookup.Announce(cmd.Context(), "nats")
+	}
 	f.seed.announce(cmd, out)
 	simulated, err := runCampaign(cmd.Context(), campaign)
 	if err != nil {
@@ -179,8 +184,6 @@ func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
 	}
 	out.shrinkCampaign(cmd.Context(), campaign.Subject, simulated)
 	sections := []report.Section{{Summary: simulated, NotTested: world.Unshared(campaign.Subject, campaign.Base.Settings(0))}}
-	changed := cmd.Flags().Changed
-	simOnly := f.backend != "" || changed("seed") || changed("seeds") || changed("budget") || changed("faults") || changed("clock-rate")
 	if simOnly || simulated.Interrupted {
 		return out.finish(sections)
 	}

@@ -28,7 +28,7 @@ func wantNoSecret(t *testing.T, secret string, args ...string) (code int) {
 func TestSecretsStayOutOfErrors(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, password := range []string{"S3CRET", "S3CRET%zz", "S3CRET/ab", "ab/S3CRET", "S3CRET#"} {
-		t.Setenv("NATS_URL", "nats://u:"+password+"@127.0.0.1:1")
+		t.Setenv("LOCKPROOF_NATS_URL", "nats://u:"+password+"@127.0.0.1:1")
 		for _, command := range []string{"doctor nats", "doctor nats --start", "sweep status", "run --backend nats"} {
 			wantNoSecret(t, "S3CRET", strings.Fields(command)...)
 		}
@@ -48,7 +48,7 @@ func TestSecretsStayOutOfReports(t *testing.T) {
 	s.Start()
 	defer s.WaitForShutdown()
 	defer s.Shutdown()
-	t.Setenv("NATS_URL", "nats://ann:S3CRET@"+s.Addr().String())
+	t.Setenv("LOCKPROOF_NATS_URL", "nats://ann:S3CRET@"+s.Addr().String())
 	args := strings.Fields("run --backend nats --faults none --duration 1s --ttl 500ms --clients 2 --json r.json --junit r.xml")
 	if wantNoSecret(t, "S3CRET", args...) == exitCannotRun {
 		t.Error("it could not run")

@@ -60,7 +60,7 @@ func prepareFor(t *testing.T, limit time.Duration, args ...string) *process {
 	t.Cleanup(cancel)
 	p.cmd = exec.CommandContext(ctx, os.Args[0], args...)
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = p.work, &p.stdout, &p.stderr
-	p.cmd.Env = append(os.Environ(), "TMPDIR="+p.temp, "NATS_URL=", commandVariable+"=1")
+	p.cmd.Env = append(os.Environ(), "TMPDIR="+p.temp, "LOCKPROOF_NATS_URL=", commandVariable+"=1")
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	return p
 }

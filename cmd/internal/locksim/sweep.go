@@ -34,8 +34,9 @@ probe, over worker processes on any number of hosts. They meet on a NATS server
 with JetStream. Each seed or probe counts exactly once, even if processes are
 killed or restarted.
 
-The server is given by --server or NATS_URL, and credentials are read from the
-environment as by the nats command. Without a server, start embeds one.`,
+The server is given by --server or LOCKPROOF_NATS_URL, and its credentials are
+read from the environment as by the nats command. Without a server, start embeds
+one.`,
 		Example: `  locksim sweep start --local 4
   locksim sweep start --local 2 --probe --backend redis --subject exec:./mylock
   locksim sweep start --server nats://host --name nightly --seeds 1000000
@@ -97,7 +98,7 @@ A finished sweep of probes is not reused: the same command runs it again.`,
 	f.seed.register(fl, "first seed")
 	fl.IntVar(&f.seeds, "seeds", sweepDefaultSeeds, "number of seeds, starting at --seed")
 	fl.StringVar(&f.name, "name", "", "name of the sweep (default derived from the lock and the settings)")
-	f.server.register(fl)
+	f.server.addTo(cmd)
 	fl.IntVar(&f.local, "local", 0, "number of workers to start on this host")
 	fl.IntVar(&f.rangeSize, "range", sweepDefaultRange, "number of seeds that a worker takes at a time")
 	fl.DurationVar(&f.workerTimeout, "worker-timeout", sweepDefaultWorkerTimeout, "how long a worker may be silent before its work is reassigned")
@@ -291,7 +292,7 @@ another program, backend or ttl, or for other contents of the program's files.`,
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.name, "name", "", "name of the sweep; optional if the server has only one")
-	f.server.register(fl)
+	f.server.addTo(cmd)
 	registerWorkers(fl, &f.workers)
 	f.probes.addTo(cmd, nil, []string{"workers"})
 	fl.BoolVar(&f.child, "child", false, "exit when standard input is closed")
@@ -382,7 +383,7 @@ func sweepStatusCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&name, "name", "", "name of the sweep (default all)")
-	at.register(cmd.Flags())
+	at.addTo(cmd)
 	return cmd
 }
 
@@ -411,6 +412,6 @@ func sweepStopCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&name, "name", "", "name of the sweep")
-	at.register(cmd.Flags())
+	at.addTo(cmd)
 	return cmd
 }

@@ -48,7 +48,7 @@ func withoutTimings(t *testing.T, path string) string {
 
 func TestSweepWithEmbeddedServer(t *testing.T) {
 	t.Chdir(t.TempDir())
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	t.Setenv(commandVariable, "1") // its workers are this test binary
 	seeds := slow.Size("16", "60")
 	args := []string{"--subject", "no-drift-margin", "--seeds", seeds, "--duration", "30s", "--workload", "crowd=0%,uneven=0%"}
@@ -74,7 +74,7 @@ func TestSweepWithEmbeddedServer(t *testing.T) {
 
 func TestSweepServerErrors(t *testing.T) {
 	t.Chdir(t.TempDir())
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	authServer, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, Username: "ann", Password: "secret"})
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestSweepServerErrors(t *testing.T) {
 // embeddedServer starts or joins the embedded server in the directory "sweeps".
 func embeddedServer(t *testing.T) *sweepServer {
 	t.Helper()
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	s, err := (&sweepServerFlags{dir: "sweeps"}).connect(t.Context(), createServer)
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +158,7 @@ func withoutNotes(text string) string {
 
 func TestSweepOfProbesEqualsOneProcess(t *testing.T) {
 	t.Chdir(t.TempDir())
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	t.Setenv(commandVariable, "1")
 	const args = " --subject natslock --only release/ --ttl 2s --out run"
 	code, got, stderr := locksim(strings.Fields("sweep start --local 2 --probe" + args)...)

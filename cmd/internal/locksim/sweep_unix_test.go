@@ -39,7 +39,7 @@ type sweepCluster struct {
 func (s *sweepCluster) start(t *testing.T, args ...string) *process {
 	t.Helper()
 	p := prepareFor(t, s.timeout, append([]string{"sweep"}, args...)...)
-	p.cmd.Env = append(p.cmd.Env, "NATS_URL="+s.url)
+	p.cmd.Env = append(p.cmd.Env, "LOCKPROOF_NATS_URL="+s.url)
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -236,7 +236,7 @@ func TestSweepOfProbesSurvivesKills(t *testing.T) {
 			}
 		}
 	}
-	t.Setenv("NATS_URL", "")
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	coordinator := start(t, begin...)
 	coordinator.waitForStderr(t, "sweep fire")
 	first := start(t, work...)

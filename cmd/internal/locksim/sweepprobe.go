@@ -94,17 +94,6 @@ func (f *sweepProbeFlags) programWords(ctx context.Context, id cli.Identity) []s
 	return words
 }
 
-// useOwnServers clears the variables that name servers of the user's. Workers that shared one would take each other's
-// locks, and NATS_URL names the server of the sweep itself.
-func useOwnServers() (err error) {
-	for _, server := range lookup.Servers() {
-		if server.Variable != "" {
-			err = errors.Join(err, os.Unsetenv(server.Variable))
-		}
-	}
-	return err
-}
-
 // startProbes is locksim sweep start --probe.
 func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
 	p := &f.probes
@@ -123,7 +112,7 @@ func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
 	f.name = cmp.Or(f.name, defaultSweepName(probeFolderName(p.scenario()), spec))
 	return f.serve(cmd.Context(), spec, append([]string{"--probe"}, p.arguments()...), out.stderr, func(ctx context.Context, remote *fleet.Sweep) error {
 		done, _, err := remote.Count(ctx)
-		if err := cmp.Or(err, useOwnServers()); err != nil {
+		if err != nil {
 			return err
 		}
 		p.notes = []string{"the workers of a sweep played the probes, with the libraries that are installed on their machines"}
@@ -145,7 +134,7 @@ const probePrefetch = 8
 // work has w play probes, if its sweep is for the subject of the flags.
 func (f *sweepProbeFlags) work(ctx context.Context, w *fleet.Worker, joined func()) (err error) {
 	own, err := f.spec(ctx)
-	if err := cmp.Or(err, useOwnServers()); err != nil {
+	if err != nil {
 		return err
 	}
 	if theirs := w.Sweep.Spec.Probes; theirs != own.Probes {

@@ -16,10 +16,12 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	natsstore "github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/live/child"
 	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/internal/servers/local"
@@ -31,8 +33,13 @@ const defaultSweepDir = ".lockproof/sweeps"
 // sweepServerFlags select the server of a sweep.
 type sweepServerFlags struct{ url, dir string }
 
-func (f *sweepServerFlags) register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.url, "server", "", "comma-separated URLs of a NATS server with JetStream (default NATS_URL, or an embedded server)")
+// addTo adds the flags to cmd, and makes it call choose before it runs.
+func (f *sweepServerFlags) addTo(cmd *cobra.Command) {
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		return f.choose(cmd.Context(), cmd.Flags().Changed("child"))
+	}
+	fl := cmd.Flags()
+	fl.StringVar(&f.url, "server", "", "comma-separated URLs of a NATS server with JetStream (default "+local.NATSVariable+", or an embedded server)")
 	fl.StringVar(&f.dir, "dir", defaultSweepDir, "data directory of the embedded server")
 }
 
@@ -75,11 +82,20 @@ const (
 	createServer                   // always
 )
 
-// connect connects to the external server if there is one, and otherwise to the embedded one.
+// choose settles which server has the queue, and names it if it is the user's.
+// From then on, probes get servers of their own: workers that shared one would take each other's locks.
+func (f *sweepServerFlags) choose(ctx context.Context, quiet bool) error {
+	if f.url = cmp.Or(f.url, local.NATSURL()); f.url != "" && !quiet {
+		cli.StatusOf(ctx).PrintOnce(backend.ServerNotice(f.url))
+	}
+	return lookup.UseOwnServers()
+}
+
+// connect connects to the external server if choose has found one, and otherwise to the embedded one.
 func (f *sweepServerFlags) connect(ctx context.Context, mode serverMode) (*sweepServer, error) {
-	if url := cmp.Or(f.url, local.NATSURL()); url != "" {
-		conn, err := natsstore.Connect(url, sweepConnectOptions()...)
-		return &sweepServer{conn: conn, url: url}, err
+	if f.url != "" {
+		conn, err := natsstore.Connect(f.url, sweepConnectOptions()...)
+		return &sweepServer{conn: conn, url: f.url}, err
 	}
 	return f.connectLocal(ctx, mode)
 }
@@ -94,7 +110,7 @@ func (f *sweepServerFlags) connectLocal(ctx context.Context, mode serverMode) (*
 	}
 	path := filepath.Join(f.dir, portFile)
 	if _, err := os.Stat(path); err != nil && mode != createServer {
-		return nil, errors.New("no NATS server; set NATS_URL or --server")
+		return nil, errors.New("no NATS server; set " + local.NATSVariable + " or --server")
 	}
 	if err := checkServerDir(f.dir); err != nil {
 		return nil, err
@@ -112,7 +128,7 @@ func (f *sweepServerFlags) connectLocal(ctx context.Context, mode serverMode) (*
 			}
 		}
 		if mode == joinServer {
-			return nil, fmt.Errorf("no NATS server: the embedded one in %s is not running; set NATS_URL or --server", f.dir)
+			return nil, fmt.Errorf("no NATS server: the embedded one in %s is not running; set %s or --server", f.dir, local.NATSVariable)
 		}
 		// The old token may be compromised: the directory may be a copy, or another user
 		// may have listened on the port. Write the new one only after binding the port.
@@ -184,7 +200,7 @@ func (s *sweepServer) runWorker(ctx context.Context, args []string, stderr io.Wr
 	}
 	for {
 		cmd := exec.CommandContext(ctx, self, append([]string{"sweep", "worker", "--child"}, args...)...)
-		cmd.Env = append(os.Environ(), "NATS_URL="+s.url) // not an argument: ps would show its password
+		cmd.Env = append(os.Environ(), local.NATSVariable+"="+s.url) // not an argument: ps would show its password
 		cmd.Stderr = stderr
 		input, err := cmd.StdinPipe()
 		if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
@@ -111,8 +109,8 @@ func (f *ApplicationFlags) Files() []string {
 // Given reports whether there is a command.
 func (f *ApplicationFlags) Given() bool { return len(f.Command) > 0 }
 
-// Subject returns the application as a subject for a backend. It clears this process's variable that would make the
-// backend a server of the user's: an application may write anywhere.
+// Subject returns the application as a subject for a backend. It calls [UseOwnServers], so only tcp:// can
+// lead an application to a server of the user's.
 func (f *ApplicationFlags) Subject(ctx context.Context, backendName string) (s subjects.Subject, err error) {
 	if err := f.Validate(); err != nil {
 		return s, err
@@ -126,10 +124,7 @@ func (f *ApplicationFlags) Subject(ctx context.Context, backendName string) (s s
 	if _, err := exec.LookPath(f.Command[0]); err != nil {
 		return s, fmt.Errorf("the program cannot be started: %w", err)
 	}
-	kind, _ := backend.Find(Live(), backendName) // CheckBackend reports an unknown one
-	if server, _ := local.FindKind(Servers(), kind.Server); server.Variable != "" {
-		err = os.Unsetenv(server.Variable)
-	}
+	err = UseOwnServers() // the program chooses its own keys, and nobody would remove them
 	words := replica.WithoutSecrets(&f.Application).Command
 	for len(words) > 1 && (words[0] == "env" || strings.Contains(words[0], "=")) {
 		words = words[1:]

@@ -32,7 +32,17 @@ func IsFull() bool {
 
 // CheckLinked returns nil if this program can run the subject on the backend. Otherwise the error is
 // a *cli.HandOverError to [Full], or says how to install that. In a clone, it first builds [Full] if necessary.
+//
+// Every subject is looked up through CheckLinked, so the program that will run it calls [Announce] here.
 func CheckLinked(ctx context.Context, subject, backendName string) error {
+	err := checkLinked(ctx, subject, backendName)
+	if err == nil {
+		Announce(ctx, backendName)
+	}
+	return err
+}
+
+func checkLinked(ctx context.Context, subject, backendName string) error {
 	k, err := backend.Find(Live(), backendName)
 	if err != nil || !k.NeedsSDK {
 		return nil // CheckBackend reports an unknown one

@@ -30,7 +30,7 @@ func librarySubject(ctx context.Context, name, backendName string, defaults bool
 	if defaults {
 		command = []string{full, "adapter", libraries.DefaultsFlag, name}
 	}
-	s, err := startProgram(ctx, name, command...)
+	s, err := startProgram(ctx, name, backendName, command...)
 	if err != nil {
 		return s, err
 	}

@@ -79,15 +79,15 @@ func commandSubject(ctx context.Context, name, backend string, t Trust) (s subje
 	case t == Untrusted:
 		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
 	}
-	s, err = startProgram(ctx, name, words...)
+	s, err = startProgram(ctx, name, backend, words...)
 	s.Digest = DigestFiles(SubjectFiles(name))
 	return s, err
 }
 
 // startProgram is world.Command with a stage, because a program may be slow to start.
-func startProgram(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
+func startProgram(ctx context.Context, name, backendName string, command ...string) (subjects.Subject, error) {
 	defer cli.StatusOf(ctx).Begin("starting", cli.Progress{What: name}).End()
-	return world.Command(ctx, name, command...)
+	return world.Command(ctx, kindOf(backendName), name, command...)
 }
 
 // DigestFiles returns a hash of the contents of those paths that are readable files.

@@ -41,6 +41,10 @@ type Kind struct {
 	// Server names the server that the backend needs. The environment variable LOCKPROOF_REQUIRE
 	// uses the same name. Server is empty if the backend needs no server.
 	Server string
+	// Variable is the environment variable with which the user can name a server of their own, if there is one.
+	Variable string
+	// given has the addresses of a [Server] backend.
+	given []string
 	// Faults lists faults that can be injected on this backend, in the syntax of the flag --faults. An
 	// empty string stands for the default list, [LibraryFaults].
 	//

@@ -46,6 +46,7 @@ func Server(name, address string, more ...string) Kind {
 	return Kind{
 		Name:     name,
 		Summary:  summary,
+		given:    addresses,
 		Faults:   LibraryFaults,
 		NoStore:  true,
 		Restarts: func() bool { return false },

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/live/faketime"
@@ -30,9 +31,11 @@ import (
 //
 //   - What does the lock promise with certain lease settings?
 //   - Can the program's wall clock be offset?
-func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
+//
+// The backend k decides which variables the program inherits.
+func Command(ctx context.Context, k backend.Kind, name string, command ...string) (subjects.Subject, error) {
 	defaults := scenario.Scenario{}.WithDefaults().Settings(0)
-	first, err := describeProgram(ctx, command, defaults, nil)
+	first, err := describeProgram(ctx, k, command, defaults, nil)
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -47,7 +50,7 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		defer mu.Unlock()
 		p, ok := known[s]
 		if !ok {
-			d, err := describeProgram(ctx, command, s, nil)
+			d, err := describeProgram(ctx, k, command, s, nil)
 			failed = cmp.Or(failed, err)
 			p = d.Promises
 			known[s] = p
@@ -64,7 +67,7 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 	s.Promises = promises
 	s.Program = &subjects.Program{Command: command, Can: first.Can, DescribeErr: describeErr}
 	s.Program.WallClockErr = sync.OnceValue(func() error {
-		return verifyClock(ctx, command, defaults)
+		return verifyClock(ctx, k, command, defaults)
 	})
 	return s, nil
 }
@@ -76,8 +79,8 @@ const describeTimeout = 2 * time.Minute
 
 // describeProgram starts a program, asks it to describe its lock for the settings s, and makes it
 // exit. If the clock is nil, the program has the host's.
-func describeProgram(ctx context.Context, command []string, s subject.Settings, clock *faketime.Clock) (program.Description, error) {
-	p, err := live.Launcher{Clock: clock}.StartProcess(command)
+func describeProgram(ctx context.Context, k backend.Kind, command []string, s subject.Settings, clock *faketime.Clock) (program.Description, error) {
+	p, err := live.Launcher{Clock: clock, Env: k.Environ()}.StartProcess(command)
 	if err != nil {
 		return program.Description{}, err
 	}
@@ -94,7 +97,7 @@ func describeProgram(ctx context.Context, command []string, s subject.Settings, 
 // says why not. It starts the program once with an offset clock. If the program's description includes
 // a reading of its wall clock, that reading must show the offset. It does not if the command only talks
 // to the real program, as "docker run" and "ssh" do.
-func verifyClock(ctx context.Context, command []string, s subject.Settings) error {
+func verifyClock(ctx context.Context, k backend.Kind, command []string, s subject.Settings) error {
 	clock, err := faketime.New()
 	if err != nil {
 		return err
@@ -103,7 +106,7 @@ func verifyClock(ctx context.Context, command []string, s subject.Settings) erro
 		return err
 	}
 	from := time.Now()
-	d, err := describeProgram(ctx, command, s, clock)
+	d, err := describeProgram(ctx, k, command, s, clock)
 	switch {
 	case err != nil:
 		return faketime.Unsupportedf("with an offset wall clock, %v", err)

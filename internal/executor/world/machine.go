@@ -88,7 +88,8 @@ func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	process, err := live.Launcher{Files: in.slot.files, Clock: clock}.StartProcess(described.Command)
+	launcher := live.Launcher{Files: in.slot.files, Clock: clock, Env: in.slot.run.server.kind.Environ()}
+	process, err := launcher.StartProcess(described.Command)
 	if err != nil {
 		return nil, err
 	}

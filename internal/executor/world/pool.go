@@ -165,7 +165,7 @@ func (p *pool) start(l *Live, lane lane) (_ *sharedProcess, err error) {
 			return nil, err
 		}
 	}
-	process, err := live.Launcher{Clock: h.wall}.StartProcess(program.Command)
+	process, err := live.Launcher{Clock: h.wall, Env: l.server.kind.Environ()}.StartProcess(program.Command)
 	if err != nil {
 		return nil, err
 	}

@@ -70,6 +70,9 @@ type Endpoint struct {
 	Server string
 	// Via, if set, is the host:port of a proxy to dial instead of the server.
 	Via string
+	// Temporary marks a server that was started for a test. The user's credentials and settings
+	// in the environment are not meant for it.
+	Temporary bool
 	// DialTimeout bounds each connection attempt. Zero selects the client's default.
 	DialTimeout time.Duration
 	// TTL, if set, is the length of the leases that depend on the client. The SDK's own

@@ -65,6 +65,9 @@ func Etcd(e Endpoint, options ...grpc.DialOption) (*clientv3.Client, error) {
 	if password := os.Getenv("ETCDCTL_PASSWORD"); password != "" {
 		spec.Auth.Password = password
 	}
+	if e.Temporary {
+		spec.Secure, spec.Auth = &clientv3.SecureConfig{InsecureTransport: true}, &clientv3.AuthConfig{}
+	}
 	config, err := clientv3.NewClientConfig(spec, zap.NewNop())
 	if err != nil {
 		return nil, fmt.Errorf("etcd client: %w", err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -46,6 +47,9 @@ func Postgres(ctx context.Context, e Endpoint) (pool *pgxpool.Pool, closePool fu
 	if err != nil {
 		return nil, nil, err
 	}
+	if e.Temporary {
+		ignorePostgresVariables(config)
+	}
 	if e.Via != "" {
 		host, port, err := net.SplitHostPort(e.Via)
 		if err != nil {
@@ -76,4 +80,15 @@ func Postgres(ctx context.Context, e Endpoint) (pool *pgxpool.Pool, closePool fu
 		dialer.closeAll()
 		pool.Close()
 	}, nil
+}
+
+// ignorePostgresVariables removes from the configuration for a temporary server what the SDK has taken from
+// PGPASSWORD, PGOPTIONS, ~/.pgpass and the like. Only a password in the URL stays.
+func ignorePostgresVariables(config *pgxpool.Config) {
+	c := config.ConnConfig
+	c.Password, c.TLSConfig, c.Fallbacks, c.ValidateConnect = "", nil, nil, nil
+	clear(c.RuntimeParams)
+	if u, err := url.Parse(config.ConnString()); err == nil {
+		c.Password, _ = u.User.Password()
+	}
 }

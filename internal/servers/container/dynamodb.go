@@ -48,7 +48,7 @@ func (s *Server) DynamoDB(via string) (client *dynamodb.Client, closeIdle func()
 	if via != "" {
 		endpoint = "http://" + via
 	}
-	if os.Getenv(local.DynamoDBVariable) != "" {
+	if s.named {
 		region = cmp.Or(os.Getenv("AWS_REGION"), region)
 	}
 	return connect.DynamoDB(endpoint, region, credentials.NewStaticCredentialsProvider(c.User, c.Password, c.Token))

@@ -18,7 +18,7 @@ import (
 func startEmulator(t *testing.T) *Server {
 	t.Helper()
 	slow.Test(t)
-	t.Setenv("FIRESTORE_EMULATOR_HOST", "")
+	t.Setenv("LOCKPROOF_FIRESTORE_HOST", "")
 	srv, err := Start(t.Context(), "firestore")
 	require.Server(t, "firestore", err)
 	t.Cleanup(func() {
@@ -71,7 +71,7 @@ func TestFirestoreExternalServer(t *testing.T) {
 	own := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "Ok") }))
 	defer own.Close()
 	host := strings.TrimPrefix(own.URL, "http://")
-	t.Setenv("FIRESTORE_EMULATOR_HOST", host)
+	t.Setenv("LOCKPROOF_FIRESTORE_HOST", host)
 	srv, err := Start(t.Context(), "firestore")
 	if err != nil {
 		t.Fatal(err)
@@ -98,11 +98,11 @@ func TestFirestoreExternalServerUnreachable(t *testing.T) {
 	other := httptest.NewServer(http.NotFoundHandler())
 	defer other.Close()
 	for _, host := range []string{listener.Addr().String(), strings.TrimPrefix(other.URL, "http://")} {
-		t.Setenv("FIRESTORE_EMULATOR_HOST", host)
+		t.Setenv("LOCKPROOF_FIRESTORE_HOST", host)
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		_, err = Start(ctx, "firestore")
-		if err == nil || !strings.Contains(err.Error(), host) || !strings.Contains(err.Error(), "FIRESTORE_EMULATOR_HOST") {
+		if err == nil || !strings.Contains(err.Error(), host) || !strings.Contains(err.Error(), "LOCKPROOF_FIRESTORE_HOST") {
 			t.Errorf("want an error that names the address and the variable, got %v", err)
 		}
 	}

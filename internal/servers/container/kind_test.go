@@ -56,7 +56,7 @@ func TestKindIsRequiredWithDocker(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("KUBEBUILDER_ASSETS", dir)
-	t.Setenv("KUBECONFIG", "")
+	t.Setenv("LOCKPROOF_KUBECONFIG", "")
 	t.Setenv(local.DockerVariable, "require")
 	_, start := Start(t.Context(), "kubernetes")
 	k, _ := local.FindKind(Kinds(), "kubernetes")

@@ -21,11 +21,11 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// startKubernetes starts a local server, regardless of KUBECONFIG.
+// startKubernetes starts a local server, regardless of LOCKPROOF_KUBECONFIG.
 func startKubernetes(t *testing.T) *Server {
 	t.Helper()
 	slow.Test(t)
-	t.Setenv("KUBECONFIG", "")
+	t.Setenv("LOCKPROOF_KUBECONFIG", "")
 	srv, err := Start(t.Context(), "kubernetes")
 	require.Server(t, "kubernetes", err)
 	t.Cleanup(func() {
@@ -155,7 +155,7 @@ func TestKubernetesExternalCluster(t *testing.T) {
 		fmt.Fprint(w, `{"gitVersion":"v1.2.3"}`)
 	}))
 	defer own.Close()
-	t.Setenv("KUBECONFIG", kubeconfig(t, own.URL+"/k8s"))
+	t.Setenv("LOCKPROOF_KUBECONFIG", kubeconfig(t, own.URL+"/k8s"))
 	srv, err := Start(t.Context(), "kubernetes")
 	if err != nil {
 		t.Fatal(err)
@@ -186,9 +186,9 @@ func TestKubernetesExternalClusterUnreachable(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, file := range []string{kubeconfig(t, "http://"+listener.Addr().String()), filepath.Join(t.TempDir(), "missing")} {
-		t.Setenv("KUBECONFIG", file)
+		t.Setenv("LOCKPROOF_KUBECONFIG", file)
 		_, err = Start(ctx, "kubernetes")
-		if err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "KUBECONFIG") {
+		if err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "LOCKPROOF_KUBECONFIG") {
 			t.Errorf("want an error that names the file and the variable, got %v", err)
 		}
 	}

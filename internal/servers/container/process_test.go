@@ -46,7 +46,7 @@ var processServers = map[string]struct {
 		},
 	},
 	"mongodb": {
-		"MONGODB_URI", "mongodb://%s/?directConnection=true&serverSelectionTimeoutMS=1000", "MongoDB ",
+		"LOCKPROOF_MONGODB_URL", "mongodb://%s/?directConnection=true&serverSelectionTimeoutMS=1000", "MongoDB ",
 		func(ctx context.Context, o *Server) error {
 			client, closeAll, err := connect.MongoDB(o.Endpoint("", 0))
 			if err != nil {
@@ -85,7 +85,7 @@ var processServers = map[string]struct {
 		},
 	},
 	"etcd": {
-		"ETCDCTL_ENDPOINTS", "%s", "etcd ",
+		"LOCKPROOF_ETCD_URL", "%s", "etcd ",
 		func(ctx context.Context, o *Server) error {
 			client, err := connect.Etcd(o.Endpoint("", 0))
 			if err != nil {
@@ -221,11 +221,3 @@ func TestExternalServerIsNotStopped(t *testing.T) {
 }
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func TestVariablesAreThoseOfConnect(t *testing.T) {
-	for _, k := range append(Kinds(), local.Kind{Name: "nats", Variable: local.NATSVariable}) {
-		if c, err := connect.Find(k.Name); err == nil && c.Variable != k.Variable {
-			t.Errorf("%s: %s, but %s in package connect", k.Name, k.Variable, c.Variable)
-		}
-	}
-}

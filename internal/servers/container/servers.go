@@ -1,7 +1,7 @@
 // Package container finds or starts real database servers for tests and live runs, and says how to
 // connect to them. Begin with [Start].
 //
-// [Start] uses an external server if the store's usual environment variable names
+// [Start] uses an external server if the Variable of its local.Kind names
 // one. Otherwise it starts a child process with package local or, if the server is not installed,
 // a container. The context bounds only the start; the caller must call Stop, and close any clients
 // that it opened. If there is no way to start the server, the error is a *local.MissingError.
@@ -10,7 +10,6 @@
 package container
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -86,6 +85,7 @@ type Server struct {
 	kubeconfig           *rest.Config   // set if a Kubernetes cluster is known by its kubeconfig file
 	process              *local.Process // nil unless it is a child process
 	stop                 func() error   // nil for an external server
+	named                bool           // set if the user has named it, so that the user's credentials apply
 	shared               bool           // set for the cluster of kind, which Stop leaves to its other users
 }
 
@@ -118,7 +118,7 @@ func Start(ctx context.Context, name string) (*Server, error) {
 		return kindKubernetes(ctx)
 	}
 	if url := os.Getenv(k.Variable); url != "" {
-		s := &Server{url: url}
+		s := &Server{url: url, named: true}
 		return s, s.identify(ctx, name, k.Variable)
 	}
 	child := func(ctx context.Context) (*Server, error) {
@@ -156,7 +156,9 @@ func Child(name string, p *local.Process) *Server {
 func OfParent(name, address string, access subject.Credentials) *Server {
 	k, _ := local.FindKind(local.Kinds(), name)
 	s := At(name, address, access)
-	s.url = cmp.Or(os.Getenv(k.Variable), s.url)
+	if url := os.Getenv(k.Variable); url != "" {
+		s.url, s.named = url, true
+	}
 	return s
 }
 
@@ -180,7 +182,7 @@ func (s *Server) URL() string { return s.url }
 
 // Endpoint returns what the functions of package connect take. via and dialTimeout may be zero.
 func (s *Server) Endpoint(via string, dialTimeout time.Duration) connect.Endpoint {
-	return connect.Endpoint{Server: s.url, Via: via, DialTimeout: dialTimeout}
+	return connect.Endpoint{Server: s.url, Via: via, DialTimeout: dialTimeout, Temporary: !s.named}
 }
 
 // Describe returns a short description of the server, such as its name and version.

@@ -25,8 +25,13 @@ var errPortTaken = errors.New("the port is used by another server")
 
 // runClient runs a server's command-line client, and returns its output without space around it.
 func runClient(ctx context.Context, program string, args ...string) (string, error) {
+	return runClientWith(ctx, nil, program, args...)
+}
+
+// runClientWith is like runClient, and gives the client variables, as NAME=VALUE.
+func runClientWith(ctx context.Context, variables []string, program string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.WaitDelay = childGrace
+	cmd.Env, cmd.WaitDelay = environ(variables...), childGrace
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("%s: %w: %s", program, err, bytes.TrimSpace(exit.Stderr))

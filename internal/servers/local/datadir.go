@@ -35,6 +35,7 @@ func createData(ctx context.Context, cmd *exec.Cmd, dir string) error {
 		return writeData(files, dir, cmd)
 	}
 	defer initialData.Unlock() // other starts wait, which is quicker than to run the program too
+	cmd.Env = environ()
 	if err := runChild(ctx, cmd); err != nil {
 		return err
 	}

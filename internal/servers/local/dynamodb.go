@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
@@ -17,8 +18,8 @@ import (
 // DynamoDB Local accepts any alphanumeric key, as both parts of the credentials. It runs with
 // -sharedDb, so that an adapter finds its table whatever its key and region.
 const (
-	DynamoDBKey    = "lockproof"
-	DynamoDBRegion = "us-east-1"
+	DynamoDBKey    = backend.AWSKey
+	DynamoDBRegion = backend.AWSRegion
 )
 
 // JavaHeap is the option that bounds the heap of a server, to far more than any test needs.

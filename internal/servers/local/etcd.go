@@ -5,8 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/lockproof/lockproof/internal/tempdir"
@@ -33,13 +31,10 @@ func prepareEtcd(_ context.Context, program string, dir *tempdir.Dir) (*Process,
 		name: "etcd", quit: syscall.SIGTERM, abort: os.Kill,
 		command: func(port int) (*exec.Cmd, error) {
 			url := "http://" + loopback(port)
-			cmd := exec.Command(program, "--name", name, "--data-dir", filepath.Join(dir.Path(), "data"),
+			return exec.Command(program, "--name", name, "--data-dir", filepath.Join(dir.Path(), "data"),
 				"--listen-client-urls", url, "--advertise-client-urls", url,
 				"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", name+"="+peerURL,
-				"--election-timeout", etcdElectionTimeout, "--logger", "zap", "--log-level", "error")
-			// etcd refuses to start if a variable conflicts with a flag.
-			cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCD_") })
-			return cmd, nil
+				"--election-timeout", etcdElectionTimeout, "--logger", "zap", "--log-level", "error"), nil
 		},
 		ping: func(ctx context.Context, address string, _ *childProcess) (string, error) {
 			var reply struct {

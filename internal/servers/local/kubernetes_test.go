@@ -77,7 +77,7 @@ func TestKubernetesFailedInstallNamesAlternatives(t *testing.T) {
 	install := func() (output string) {
 		t.Helper()
 		err := installKubernetes(t.Context(), func(line string) { output += line })
-		for _, want := range []string{"conda", "in PATH or", "KUBEBUILDER_ASSETS", "setup-envtest", "kind", "KUBECONFIG"} {
+		for _, want := range []string{"conda", "in PATH or", "KUBEBUILDER_ASSETS", "setup-envtest", "kind", "LOCKPROOF_KUBECONFIG"} {
 			if !IsMissing(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("want one line of a MissingError with %q, got %v", want, err)
 			}

@@ -27,16 +27,17 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// The environment variables that name an external server. They are those of package connect.
+// The environment variables that name an external server. A variable that the store's own tools read, such as
+// NATS_URL or KUBECONFIG, often names a server in production, and is no request to run tests there.
 const (
-	NATSVariable       = "NATS_URL"
+	NATSVariable       = "LOCKPROOF_NATS_URL"
 	DynamoDBVariable   = "LOCKPROOF_DYNAMODB_ENDPOINT"
-	KubernetesVariable = "KUBECONFIG"
+	KubernetesVariable = "LOCKPROOF_KUBECONFIG"
 	RedisVariable      = "LOCKPROOF_REDIS_URL"
 	PostgresVariable   = "LOCKPROOF_POSTGRES_URL"
-	EtcdVariable       = "ETCDCTL_ENDPOINTS"
-	MongoDBVariable    = "MONGODB_URI"
-	FirestoreVariable  = "FIRESTORE_EMULATOR_HOST"
+	EtcdVariable       = "LOCKPROOF_ETCD_URL"
+	MongoDBVariable    = "LOCKPROOF_MONGODB_URL"
+	FirestoreVariable  = "LOCKPROOF_FIRESTORE_HOST"
 )
 
 // DockerVariable controls the use of Docker, which by default runs a server that is not installed:

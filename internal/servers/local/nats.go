@@ -21,7 +21,7 @@ const natsName = "lockproof"
 // natsReadyPoll is how often a starting server is polled.
 const natsReadyPoll = 25 * time.Millisecond
 
-// NATSURL returns the external server in NATS_URL, or "". StartNATS ignores it.
+// NATSURL returns the external server in [NATSVariable], or "". StartNATS ignores it.
 func NATSURL() string { return os.Getenv(NATSVariable) }
 
 // NATSConfig configures an embedded NATS server. The zero value works.

@@ -132,7 +132,7 @@ func TestNATSStopRemovesItsOwnDirectoryOnly(t *testing.T) {
 }
 
 func TestNATSURL(t *testing.T) {
-	t.Setenv("NATS_URL", "nats://example:4222")
+	t.Setenv("LOCKPROOF_NATS_URL", "nats://example:4222")
 	if got := NATSURL(); got != "nats://example:4222" {
 		t.Fatalf("got %q", got)
 	}

@@ -181,7 +181,7 @@ func (p *Process) launch(ctx context.Context, port int) error {
 	if err != nil {
 		return err
 	}
-	cmd.Args = append(cmd.Args, p.options...)
+	cmd.Args, cmd.Env = append(cmd.Args, p.options...), environ("HOME="+p.Dir())
 	local, err := startChild(cmd, p.clock)
 	if err != nil {
 		return err

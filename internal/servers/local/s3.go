@@ -8,8 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strings"
 
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -37,8 +35,6 @@ func prepareS3(_ context.Context, program string, dir *tempdir.Dir) (*Process, e
 	p.command = func(port int) (*exec.Cmd, error) {
 		cmd := exec.Command(program, append(args, fmt.Sprint("-s3.port=", port))...)
 		cmd.Dir = dir.Path()
-		// It would demand the user's own keys of its clients.
-		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "AWS_") })
 		return cmd, nil
 	}
 	p.ping = func(ctx context.Context, address string, _ *childProcess) (string, error) {

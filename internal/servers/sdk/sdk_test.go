@@ -265,7 +265,7 @@ func TestExternalNATSCredentials(t *testing.T) {
 		t.Fatal("the server did not start")
 	}
 	address := own.Addr().String()
-	t.Setenv("NATS_URL", (&url.URL{Scheme: "nats", User: url.UserPassword("ann", "a b/c"), Host: address}).String())
+	t.Setenv("LOCKPROOF_NATS_URL", (&url.URL{Scheme: "nats", User: url.UserPassword("ann", "a b/c"), Host: address}).String())
 	k, err := backend.Find(sdk.All(), "nats")
 	if err != nil {
 		t.Fatal(err)
@@ -347,7 +347,7 @@ func TestBackendRequiredByEitherName(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	t.Setenv("KUBECONFIG", "")
+	t.Setenv("LOCKPROOF_KUBECONFIG", "")
 	t.Setenv("KUBEBUILDER_ASSETS", "")
 	const name = "kubernetes-annotation"
 	run := func(required string) *outcome {

@@ -59,7 +59,7 @@ func TestPeersDoesNotCountWhatItCannotSee(t *testing.T) {
 	t.Parallel()
 	var programs []subjects.Subject
 	for _, name := range []string{"exec:a", "exec:b"} {
-		s, err := world.Command(t.Context(), name, os.Args[0], programArgument+"timed")
+		s, err := world.Command(t.Context(), backend.Kind{}, name, os.Args[0], programArgument+"timed")
 		if err != nil {
 			t.Fatal(err)
 		}

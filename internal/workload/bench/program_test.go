@@ -50,7 +50,7 @@ func TestProgramTimesItsOwnCalls(t *testing.T) {
 		t.Skip("there is no clock that processes share")
 	}
 	for _, mode := range []string{"timed", "untimed"} {
-		subject, err := world.Command(t.Context(), "exec:test", os.Args[0], programArgument+mode)
+		subject, err := world.Command(t.Context(), backend.Kind{}, "exec:test", os.Args[0], programArgument+mode)
 		if err != nil {
 			t.Fatal(err)
 		}

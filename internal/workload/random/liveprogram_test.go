@@ -89,7 +89,7 @@ func libraryAdapter() lockproof.Adapter[subject.Lease] {
 func testProgram(t *testing.T, program string) subjects.Subject {
 	t.Helper()
 	t.Setenv(programVariable, program)
-	s, err := world.Command(t.Context(), program, os.Args[0])
+	s, err := world.Command(t.Context(), backend.Kind{}, program, os.Args[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestProgramStartErrors(t *testing.T) {
 		os.Args[0]:        "the program exited unexpectedly: exit status 3; stderr:\nno licence found",
 		"./no-such-thing": "no such file",
 	} {
-		if _, err := world.Command(t.Context(), "x", command); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := world.Command(t.Context(), backend.Kind{}, "x", command); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", command, err, want)
 		}
 	}

@@ -36,7 +36,7 @@ func wallClockProgram(t *testing.T, args ...string) []string {
 func TestProgramClockJump(t *testing.T) {
 	reports := t.TempDir()
 	t.Setenv("REPORTS", reports)
-	subject, err := world.Command(t.Context(), "wall", wallClockProgram(t)...)
+	subject, err := world.Command(t.Context(), backend.Kind{}, "wall", wallClockProgram(t)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestProgramClockVerification(t *testing.T) {
 		{"Go", []string{os.Args[0]}, nil, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			subject, err := world.Command(t.Context(), "wall", append(test.wrapper, wallClockProgram(t, test.report...)...)...)
+			subject, err := world.Command(t.Context(), backend.Kind{}, "wall", append(test.wrapper, wallClockProgram(t, test.report...)...)...)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -145,10 +145,11 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 // port of its own, and ask for plain output.
 //
 // NO_PROXY is set because the user's --env flags or a .env file may set HTTP_PROXY. An HTTP client
-// would then send its requests there, and not to the local address that it was given.
+// would then send its requests there, and not to the local address that it was given. The SDKs of
+// AWS would ask the metadata service for the host's own credentials.
 var ownVariables = []string{
 	"HOSTNAME={name}", "POD_NAME={name}", "PORT={free-port}", "TERM=dumb", "NO_COLOR=1", "PAGER=cat",
-	"NO_PROXY=127.0.0.1,localhost", "no_proxy=127.0.0.1,localhost",
+	"AWS_EC2_METADATA_DISABLED=true", "NO_PROXY=127.0.0.1,localhost", "no_proxy=127.0.0.1,localhost",
 }
 
 // proxied returns text with each s.direct.Addresses[i] replaced by addresses[i]. For a replica, that

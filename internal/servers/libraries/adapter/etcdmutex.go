@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
 	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/local"
 )
 
 // The library renews a Session every ttl/3 and waits with a watch, so only the ttl applies,
@@ -61,7 +62,7 @@ type etcdLock struct {
 // connect opens the first Session, so that no acquire is timed with it.
 func (c *etcdClient) connect(env lockproof.Env) (err error) {
 	c.ttl = env.TTL
-	if c.client, err = connect.Etcd(connect.Endpoint{Server: cmp.Or(os.Getenv(connect.EtcdVariable), env.Address), Via: env.Address}); err != nil {
+	if c.client, err = connect.Etcd(connect.Endpoint{Server: cmp.Or(os.Getenv(local.EtcdVariable), env.Address), Via: env.Address}); err != nil {
 		return err
 	}
 	use, err := c.reserve("")

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
-	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/local"
 )
 
 // An advisory lock has no lease: it is free when the server sees its connection end. The holder pings the
@@ -39,7 +39,7 @@ func pgAdvisoryAdapter(defaults bool) lockproof.Adapter[func() error] {
 
 // connectPostgres returns a pool of unlimited size that has a connection through the proxy.
 func connectPostgres(env lockproof.Env, defaults bool) (*pgxpool.Pool, error) {
-	config, err := pgxpool.ParseConfig(cmp.Or(os.Getenv(connect.PostgresVariable), "postgres://"+env.Address+"/postgres?sslmode=disable"))
+	config, err := pgxpool.ParseConfig(cmp.Or(os.Getenv(local.PostgresVariable), "postgres://"+env.Address+"/postgres?sslmode=disable"))
 	if err != nil {
 		return nil, err
 	}

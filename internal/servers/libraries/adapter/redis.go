@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
-	"github.com/lockproof/lockproof/internal/servers/connect"
+	"github.com/lockproof/lockproof/internal/servers/local"
 )
 
 // maxRedisTimeout bounds the wait for a reply. go-redis does not interrupt a read when its context is
@@ -19,7 +19,7 @@ const maxRedisTimeout = 3 * time.Second
 
 // connectRedis returns a client that has a connection through the proxy.
 func connectRedis(env lockproof.Env, defaults bool) (*redis.Client, error) {
-	o, err := redis.ParseURL(cmp.Or(os.Getenv(connect.RedisVariable), "redis://"+env.Address))
+	o, err := redis.ParseURL(cmp.Or(os.Getenv(local.RedisVariable), "redis://"+env.Address))
 	if err != nil {
 		return nil, err
 	}
