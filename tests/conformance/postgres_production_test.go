@@ -24,7 +24,7 @@ func startPostgres(t *testing.T) *container.Server {
 	srv, err := container.Start(t.Context(), "postgres")
 	require.Server(t, "postgres", err)
 	storetest.StopOnCleanup(t, srv.Stop)
-	return srv
+	return srv.AsSuperuser()
 }
 
 func execSQL(t *testing.T, pool *pgxpool.Pool, sql string) {

@@ -41,7 +41,7 @@ func shared(t testing.TB, name string) *container.Server {
 		if srv, err := container.Start(context.Background(), name); err != nil {
 			sharedErrors[name] = err
 		} else {
-			sharedServers[name] = srv
+			sharedServers[name] = srv.AsSuperuser()
 		}
 	}
 	require.Available(t, name, sharedErrors[name])

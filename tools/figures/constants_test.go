@@ -31,7 +31,7 @@ var figures = []figure{
 	{"probe", "and some of four", "internal/executor/script", "Reach = 4"},
 	{"probe", "up to two further calls after a fault", "internal/executor/script", "Continued = 2"},
 	{"probe", "at least 25 times the ttl", "internal/workload/timing", "return 25 *"},
-	{"servers", "with Java 17 and Maven", "internal/servers/local", "dynamoDBJava = 17"},
+	{"servers", "with Java 25 and Maven", "internal/servers/local", "dynamoDBJava = 25"},
 	{"servers", "ttlMonitorSleepSecs=1", "internal/servers/local", "ttlMonitorSleepSecs=1"},
 	{"servers", "--election-timeout 500", "internal/servers/local", `etcdElectionTimeout = "500"`},
 	{"servers", "tickTime=100", "internal/servers/local", "tickTime=100"},

@@ -151,6 +151,15 @@ func Child(name string, p *local.Process) *Server {
 	return s
 }
 
+// AsSuperuser returns s with the URL of its superuser if it is a temporary PostgreSQL, and otherwise s as it is.
+func (s *Server) AsSuperuser() *Server {
+	admin := *s
+	if s.url == local.PostgresURL(s.address) && !s.named {
+		admin.url = local.PostgresSuperuserURL(s.address)
+	}
+	return &admin
+}
+
 // OfParent is like [At] for the server that Start returned to the parent of this process. The URL of an
 // external one is in the inherited environment.
 func OfParent(name, address string, access subject.Credentials) *Server {

@@ -15,13 +15,15 @@ var consulPackage = condaPackage{server: "consul", title: "Consul", version: "1.
 var consulKind = Kind{Name: "consul", Optional: true, Install: consulPackage.get, locate: consulPackage.find, prepare: prepareConsul}
 
 // consulConfig is the agent's configuration, given its ports. By default a session lasts at least 10 s,
-// and one host may open 200 connections.
+// and one host may open 200 connections. A script check or a remote command would run with our rights.
 const consulConfig = `
 ports { http = %d, server = %d, serf_lan = %d, serf_wan = -1, dns = -1 }
 session_ttl_min = "100ms"
 limits { http_max_conns_per_client = 10000 }
 performance { raft_multiplier = 1 }
 disable_update_check = true
+enable_script_checks = false
+disable_remote_exec = true
 `
 
 // prepareConsul returns a cluster of one server, named after its directory.

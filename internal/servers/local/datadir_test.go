@@ -37,7 +37,7 @@ func TestDataIsCreatedOnce(t *testing.T) {
 func TestServersShareNoData(t *testing.T) {
 	slow.Test(t)
 	for range 2 {
-		if _, err := queryPostgres(t.Context(), start(t, postgresKind).Address(), "CREATE ROLE other"); err != nil {
+		if _, err := queryPostgres(t.Context(), start(t, postgresKind).Address(), "CREATE TABLE other ()"); err != nil {
 			t.Error(err)
 		}
 	}

@@ -20,8 +20,8 @@ const DynamoDBVersion = "2.6.1"
 
 const (
 	dynamoDBRelease = "DynamoDB Local " + DynamoDBVersion
-	// dynamoDBJava is the minimum Java version of the release.
-	dynamoDBJava = 17
+	// dynamoDBJava is the minimum Java version.
+	dynamoDBJava = 25
 	// copyGoal is pinned, like the release.
 	copyGoal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
 )

@@ -37,7 +37,7 @@ func TestDynamoDBMissingTools(t *testing.T) {
 	fetch("no java in PATH")
 	writeScript(t, bin, "java", `echo '    java.specification.version = 11'`)
 	fetch("is Java 11")
-	writeScript(t, bin, "java", `echo '    java.specification.version = 21'`)
+	writeScript(t, bin, "java", `echo '    java.specification.version = 25'`)
 	fetch("no mvn in PATH")
 	writeScript(t, bin, "mvn", `echo '[INFO] Downloaded from central: https://host/a.jar'; echo 'the network is down'; exit 1`)
 	err := installDynamoDB(t.Context(), func(line string) {

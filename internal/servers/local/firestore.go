@@ -20,7 +20,7 @@ const (
 	firestoreOtherwise = ", or set " + FirestoreVariable + " to a running emulator"
 	firestoreRemedy    = "run `gcloud components install cloud-firestore-emulator` " +
 		"(Debian: apt-get install google-cloud-cli-firestore-emulator)" + firestoreOtherwise
-	firestoreJava = "install Java 17 or later (Debian: apt-get install openjdk-17-jre-headless)" + firestoreOtherwise
+	firestoreJava = "install Java 25 or later" + firestoreOtherwise
 )
 
 // Only gcloud can install the Cloud SDK's emulator.
@@ -32,6 +32,7 @@ var firestoreKind = Kind{
 func prepareFirestore(_ context.Context, root string, dir *tempdir.Dir) (*Process, error) {
 	return &Process{
 		name: "the Firestore emulator", quit: os.Kill,
+		confined: true, // a client can ask for an export to any directory
 		// With the launcher script as the child, only the script would be killed.
 		command: func(port int) (*exec.Cmd, error) {
 			return javaCommand(dir, "-Duser.language=en", "-cp", filepath.Join(root, firestoreJar), firestoreMain,

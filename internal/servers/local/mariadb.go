@@ -16,11 +16,20 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// mariaDBUser is the administrator, and also the password: some programs refuse an empty one.
+// mariaDBUser is the account of all clients, and also its password: some programs refuse an empty one.
 const mariaDBUser = "root"
 
-// mariaDBInit sets that password at each start.
-const mariaDBInit = "ALTER USER root@'127.0.0.1' IDENTIFIED BY 'root', root@localhost IDENTIFIED BY 'root';\n"
+// mariaDBInit leaves only that account, at each start. It has no privilege with which it could choose a file, as FILE
+// and SUPER are. Nor can it gain one: for the database mysql, which has the privileges, the grant by name replaces that by pattern.
+const mariaDBInit = `DELETE FROM mysql.global_priv WHERE User <> 'mariadb.sys';
+DELETE FROM mysql.db;
+DELETE FROM mysql.proxies_priv;
+FLUSH PRIVILEGES;
+CREATE USER root@'127.0.0.1' IDENTIFIED BY 'root';
+GRANT PROCESS, SHOW DATABASES ON *.* TO root@'127.0.0.1';
+GRANT ALL ON ` + "`%`" + `.* TO root@'127.0.0.1';
+GRANT SELECT ON mysql.* TO root@'127.0.0.1';
+`
 
 var mariaDBKind = Kind{Name: "mariadb", locate: mariaDBProgram, prepare: prepareMariaDB}
 

@@ -2,6 +2,7 @@ package local
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -26,14 +28,35 @@ var postgresPlaces = []string{
 	"/opt/homebrew/opt/postgresql*/bin/initdb", "/usr/local/opt/postgresql*/bin/initdb",
 }
 
-// postgresUser is the superuser, who needs no password.
-const postgresUser = "lockproof"
+const (
+	// postgresUser is the role of all clients. It needs no password, so it must not be a superuser, who
+	// can run commands with COPY.
+	postgresUser = "lockproof"
+	// postgresSuperuser is the role that creates it.
+	postgresSuperuser = "lockproof_admin"
+)
+
+// postgresPassword is that of the superuser. All servers of this process share it, as they share their initial data.
+var postgresPassword = sync.OnceValue(rand.Text)
+
+// postgresLogins is pg_hba.conf. The roles that a client creates need no password either.
+const postgresLogins = "host all,replication " + postgresSuperuser + " 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n"
+
+// postgresRole creates postgresUser. Before release 16, a role that can create roles can also grant itself
+// the right to run commands.
+const postgresRole = `DO $$ BEGIN
+CREATE ROLE ` + postgresUser + ` LOGIN CREATEDB IN ROLE pg_monitor, pg_signal_backend;
+ALTER DATABASE postgres OWNER TO ` + postgresUser + `;
+IF current_setting('server_version_num')::int >= 160000 THEN ALTER ROLE ` + postgresUser + ` CREATEROLE; END IF;
+EXCEPTION WHEN duplicate_object THEN NULL;
+END $$`
 
 var postgresKind = Kind{Name: "postgres", Variable: PostgresVariable, locate: postgresPrograms, prepare: preparePostgres}
 
 // preparePostgres returns the installed PostgreSQL, which syncs every commit.
 func preparePostgres(ctx context.Context, programs string, dir *tempdir.Dir) (*Process, error) {
 	data := filepath.Join(dir.Path(), postgresData)
+	hasRole := false
 	p := &Process{
 		Access: subject.Credentials{User: postgresUser},
 		name:   "PostgreSQL", now: postgresTime, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
@@ -46,6 +69,12 @@ func preparePostgres(ctx context.Context, programs string, dir *tempdir.Dir) (*P
 			return cmd, err
 		},
 		ping: func(ctx context.Context, address string, _ *childProcess) (string, error) {
+			if !hasRole { // only once: the owner of a database can set traps for a superuser who connects to it
+				if _, err := queryPostgresAs(ctx, address, postgresSuperuser, postgresRole); err != nil {
+					return "", err
+				}
+				hasRole = true
+			}
 			reply, err := queryPostgres(ctx, address, "SELECT current_setting('server_version'), current_setting('data_directory')")
 			version, dataDir, _ := strings.Cut(reply, "|")
 			if err == nil && dataDir != data {
@@ -54,12 +83,24 @@ func preparePostgres(ctx context.Context, programs string, dir *tempdir.Dir) (*P
 			return "PostgreSQL " + version, err
 		},
 	}
-	initdb := exec.Command(filepath.Join(programs, "initdb"), "-D", data, "--username="+postgresUser, "--auth=trust",
-		"--encoding=UTF8", "--no-locale", "--no-sync", "--no-instructions")
-	if err := withoutRoot(initdb, dir.Path(), "postgres", "nobody"); err != nil {
-		return nil, err
+	return p, createPostgresData(ctx, programs, dir.Path())
+}
+
+// createPostgresData creates the data directory in dir. It has only the superuser.
+func createPostgresData(ctx context.Context, programs, dir string) error {
+	data, password := filepath.Join(dir, postgresData), filepath.Join(dir, "password")
+	initdb := exec.Command(filepath.Join(programs, "initdb"), "-D", data, "--username="+postgresSuperuser, "--pwfile="+password,
+		"--auth=scram-sha-256", "--encoding=UTF8", "--no-locale", "--no-sync", "--no-instructions")
+	if err := withoutRoot(initdb, dir, "postgres", "nobody"); err != nil {
+		return err
 	}
-	return p, createData(ctx, initdb, data)
+	if err := errors.Join(os.WriteFile(password, []byte(postgresPassword()), 0o600), giveTo(initdb, password)); err != nil {
+		return err
+	}
+	if err := createData(ctx, initdb, data); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(data, "pg_hba.conf"), []byte(postgresLogins), 0o600)
 }
 
 // postgresPrograms returns the directory of initdb, postgres and psql.
@@ -78,12 +119,24 @@ func postgresPrograms() (string, error) {
 }
 
 // PostgresURL returns the connection string of a server that this package has started at address.
-func PostgresURL(address string) string {
-	return "postgres://" + postgresUser + "@" + address + "/postgres?sslmode=disable"
+func PostgresURL(address string) string { return postgresURL(postgresUser, address) }
+
+// PostgresSuperuserURL is like PostgresURL, for a test that needs the superuser. It contains a password.
+func PostgresSuperuserURL(address string) string {
+	return postgresURL(postgresSuperuser+":"+postgresPassword(), address)
+}
+
+func postgresURL(login, address string) string {
+	return "postgres://" + login + "@" + address + "/postgres?sslmode=disable"
 }
 
 // queryPostgres returns the result of a query, with | between its columns.
 func queryPostgres(ctx context.Context, address, sql string) (string, error) {
+	return queryPostgresAs(ctx, address, postgresUser, sql)
+}
+
+// queryPostgresAs is like queryPostgres for the given role.
+func queryPostgresAs(ctx context.Context, address, role, sql string) (string, error) {
 	programs, err := postgresPrograms()
 	if err != nil {
 		return "", err
@@ -91,8 +144,8 @@ func queryPostgres(ctx context.Context, address, sql string) (string, error) {
 	if err := checkListening(ctx, address); err != nil {
 		return "", err
 	}
-	return runClient(ctx, filepath.Join(programs, "psql"),
-		"--no-psqlrc", "--no-align", "--tuples-only", "--command", sql, PostgresURL(address))
+	return runClientWith(ctx, []string{"PGPASSWORD=" + postgresPassword()}, filepath.Join(programs, "psql"),
+		"--no-psqlrc", "--no-align", "--tuples-only", "--command", sql, postgresURL(role, address))
 }
 
 // postgresTime returns the result of clock_timestamp().

@@ -34,7 +34,8 @@ const (
 // Process is a server running as a child process on 127.0.0.1, with its data in a temporary
 // directory. It is safe for concurrent use.
 type Process struct {
-	// Access has the credentials of an administrator.
+	// Access has the credentials of a client. Other local users may know them, so they give no right to
+	// run commands or to write files.
 	Access subject.Credentials
 
 	name    string // for messages
@@ -45,6 +46,8 @@ type Process struct {
 	// command returns the command that runs the server on a port, in the foreground.
 	command func(port int) (*exec.Cmd, error)
 	options []string // appended to that command
+	// confined is set if no option keeps a client from choosing where the server writes.
+	confined bool
 	// ping describes the server at address. It fails unless that responds and is c, rather than
 	// another that took the port first.
 	ping func(ctx context.Context, address string, c *childProcess) (description string, err error)
@@ -182,6 +185,10 @@ func (p *Process) launch(ctx context.Context, port int) error {
 		return err
 	}
 	cmd.Args, cmd.Env = append(cmd.Args, p.options...), environ("HOME="+p.Dir())
+	if p.confined {
+		cmd.Env = append(cmd.Env, "TMPDIR="+p.Dir())
+		confine(cmd, p.Dir())
+	}
 	local, err := startChild(cmd, p.clock)
 	if err != nil {
 		return err

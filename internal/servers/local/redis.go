@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -18,13 +19,17 @@ var Redis = Kind{Name: "redis", Variable: RedisVariable, locate: redisProgram, p
 
 // prepareRedis returns the redis-server or valkey-server in PATH.
 // It has an append-only file, synced every second.
-func prepareRedis(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
+func prepareRedis(ctx context.Context, program string, dir *tempdir.Dir) (*Process, error) {
+	version, err := runClient(ctx, program, "--version")
+	if err != nil {
+		return nil, err
+	}
 	return &Process{
 		name: "Redis", quit: syscall.SIGTERM, now: redisTime,
 		command: func(port int) (*exec.Cmd, error) {
 			args := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir.Path(),
 				"--appendonly", "yes", "--save", "", "--daemonize", "no"}
-			return exec.Command(program, args...), nil
+			return exec.Command(program, append(args, redisGuards(version)...)...), nil
 		},
 		ping: func(ctx context.Context, address string, c *childProcess) (string, error) {
 			info, err := redisCommand(ctx, address, "INFO")
@@ -39,6 +44,15 @@ func prepareRedis(_ context.Context, program string, dir *tempdir.Dir) (*Process
 			return DescribeRedis(info), nil
 		},
 	}, nil
+}
+
+// redisGuards returns the options that keep a client from choosing the server's files or loading code, given the
+// output of --version. Before release 7, only whole commands can be taken away.
+func redisGuards(version string) []string {
+	if regexp.MustCompile(`\bv=[0-6]\.`).MatchString(version) {
+		return []string{"--rename-command", "CONFIG", "", "--rename-command", "MODULE", "", "--rename-command", "DEBUG", ""}
+	}
+	return []string{"--enable-protected-configs", "no", "--enable-module-command", "no", "--enable-debug-command", "no"}
 }
 
 // redisProgram returns the path of the server. The client must be installed too.

@@ -22,9 +22,10 @@ const s3Key = "anonymous"
 
 // prepareS3 returns SeaweedFS with its S3 gateway, which has conditional writes. A namespace is a bucket.
 func prepareS3(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
-	p := &Process{Access: subject.Credentials{User: s3Key, Password: s3Key}, name: "SeaweedFS", quit: os.Kill}
+	p := &Process{Access: subject.Credentials{User: s3Key, Password: s3Key}, name: "SeaweedFS", quit: os.Kill, confined: true}
 	master, filer := p.extraPort(), p.extraPort()
-	args := []string{"-logtostderr", "server", "-dir=.", "-ip=" + loopbackHost, "-s3", "-s3.iam=false", "-s3.port.iceberg=0",
+	args := []string{"-logtostderr", "server", "-dir=.", "-ip=" + loopbackHost, "-ip.bind=" + loopbackHost,
+		"-s3", "-s3.iam=false", "-s3.port.iceberg=0",
 		"-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-master.volumeSizeLimitMB=64", "-volume.max=100",
 		fmt.Sprint("-master.port=", master), fmt.Sprint("-filer.port=", filer), fmt.Sprint("-volume.port=", p.extraPort())}
 	for _, service := range []string{"master", "filer", "volume", "s3"} {

@@ -31,7 +31,7 @@ func TLC(ctx context.Context) (java, jar string, err error) {
 	java = javaProgram()
 	if java == "" {
 		return "", "", missing("TLC runs on Java, and there is no java in PATH",
-			"install Java (Debian: apt-get install openjdk-17-jre-headless)")
+			"install Java 25 or later")
 	}
 	jar = os.Getenv(tlcVariable)
 	if jar != "" {

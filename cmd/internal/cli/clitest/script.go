@@ -68,7 +68,7 @@ func wantExit(ts *testscript.TestScript, want string, command []string) {
 
 // cmdRejects checks that a command is rejected cleanly: it exits with code 3, creates no
 // files, and prints only one line, on standard error, which contains every TEXT. On a slow
-// host, lines of progress may come first.
+// host, lines of progress may come first, and so may the name of the user's server.
 //
 //	rejects PROGRAM [ARG...] => TEXT...
 func cmdRejects(ts *testscript.TestScript, neg bool, args []string) {
@@ -79,7 +79,7 @@ func cmdRejects(ts *testscript.TestScript, neg bool, args []string) {
 	before := scriptFiles(ts)
 	wantExit(ts, "3", args[:arrow])
 	stderr := WithoutProgress(ts.ReadFile("stderr"))
-	if ts.ReadFile("stdout") != "" || !regexp.MustCompile(`^`+args[0]+`: .*\n$`).MatchString(stderr) {
+	if ts.ReadFile("stdout") != "" || !regexp.MustCompile(`^(using your server: .*\n)?`+args[0]+`: .*\n$`).MatchString(stderr) {
 		ts.Fatalf("want one line on standard error and no other output")
 	}
 	for _, text := range args[arrow+1:] {
