@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -14,6 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/policy"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -39,13 +42,17 @@ const maxPatchAttempts = 8
 
 // AnnotationConfig configures a Store that uses the annotations of one object.
 type AnnotationConfig struct {
-	// Resource identifies the object's kind, for example {Group: "apps", Version:
-	// "v1", Resource: "deployments"}. Required.
+	// Resource identifies the object's kind, for example {Version: "v1", Resource:
+	// "configmaps"}. Required.
 	Resource schema.GroupVersionResource
 	// Namespace is the object's namespace, or empty if it is cluster-scoped.
 	Namespace string
 	// Name is the name of an existing object. Required.
 	Name string
+	// AllowUnsafe accepts an object that [OpenAnnotations] would refuse with [lock.ErrUnsafe].
+	AllowUnsafe bool
+	// Logger receives the risks that AllowUnsafe accepts. The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 func (c AnnotationConfig) validate() error {
@@ -93,6 +100,10 @@ type annotations struct {
 // and fails with [lock.ErrRefused] if that is missing or forbidden. Other errors come
 // from the request, which ctx limits.
 //
+// It fails with [lock.ErrUnsafe] if a controller or kubectl could rewind or replace the object.
+// It accepts a ConfigMap, Secret, Namespace, ServiceAccount, Service, PersistentVolumeClaim or
+// Lease that has no controlling owner, and whose applied manifest has no copy of a lock.
+//
 // All locks share the object's limit of 256 KiB of annotations, and each write
 // sends a new version of the whole object to all of its watchers. For more than a
 // few locks, use Open.
@@ -112,7 +123,7 @@ func OpenAnnotations(ctx context.Context, config *rest.Config, options Annotatio
 	return newStore(a, l), nil
 }
 
-// pin records the object's UID.
+// pin checks the object, and records its UID.
 func (l *annotations) pin(ctx context.Context) error {
 	o, err := l.fetch(ctx, "")
 	if err != nil {
@@ -123,7 +134,7 @@ func (l *annotations) pin(ctx context.Context) error {
 		return fmt.Errorf("%w: it has no uid", lock.ErrRefused)
 	}
 	l.remember("", o)
-	return nil
+	return policy.Check(ctx, "kubernetes", l.config.AllowUnsafe, l.config.Logger, l.config.risks(o))
 }
 
 func (l *annotations) path() string { return l.config.collection() + "/" + l.config.Name }
@@ -306,7 +317,7 @@ func (l *annotations) patch(ctx context.Context, key string, old lock.Revision, 
 		current, readErr := get(ctx, l, key)
 		switch {
 		case readErr != nil:
-			return notApplied(readErr)
+			return outcome.NotApplied(readErr)
 		case current.Revision != old:
 			return &lock.ConflictError{Current: current, Known: true}
 		case try == maxPatchAttempts && status == http.StatusConflict:
@@ -315,15 +326,6 @@ func (l *annotations) patch(ctx context.Context, key string, old lock.Revision, 
 			return fmt.Errorf("%w: %w", lock.ErrRefused, err)
 		}
 	}
-}
-
-// notApplied makes the error of a read definite when the write that needed the read
-// was not applied.
-func notApplied(err error) error {
-	if lock.Definite(err) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", lock.ErrUnavailable, err)
 }
 
 // explain classifies the statuses that classify leaves to the layout. A 404 means

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/transport"
 
@@ -46,6 +47,7 @@ type object struct {
 type api struct {
 	rest        *rest.RESTClient
 	closeIdle   func()
+	rights      rights
 	fullObjects bool // request full objects, not only their metadata
 }
 
@@ -64,7 +66,7 @@ func connect(config *rest.Config) (*api, error) {
 	metav1.AddToGroupVersion(scheme, schema.GroupVersion{Version: "v1"})
 	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
 	client, closeIdle, err := httpClient(config)
-	a := &api{closeIdle: closeIdle}
+	a := &api{closeIdle: closeIdle, rights: rights{allowed: cache.NewLRUExpireCache(cacheSize)}}
 	if err == nil {
 		a.rest, err = rest.UnversionedRESTClientForConfigAndClient(config, client)
 	}
@@ -151,7 +153,7 @@ type request struct {
 	body        any // marshalled as JSON; nil for none
 }
 
-// do sends r once and decodes the response into out, unless out is nil. Its errors
+// do sends r and decodes the response into out, unless out is nil. Its errors
 // are classified.
 func (a *api) do(ctx context.Context, r request, out any) error {
 	if err := outcome.CheckContext(ctx); err != nil {
@@ -159,6 +161,11 @@ func (a *api) do(ctx context.Context, r request, out any) error {
 	}
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
+	return a.confirmed(ctx, r, func() error { return a.send(ctx, r, out) })
+}
+
+// send is one attempt of do.
+func (a *api) send(ctx context.Context, r request, out any) error {
 	built, err := a.build(r)
 	if err != nil {
 		return err
@@ -211,17 +218,19 @@ func (a *api) listAll(ctx context.Context, path string, selector map[string]stri
 }
 
 // stream opens a stream that ends with ctx.
-func (a *api) stream(ctx context.Context, r request) (io.ReadCloser, error) {
+func (a *api) stream(ctx context.Context, r request) (body io.ReadCloser, err error) {
 	built, err := a.build(r)
 	if err != nil {
 		return nil, err
 	}
-	var sent bool
-	body, err := built.Stream(context.WithValue(ctx, sentKey{}, &sent))
-	if err != nil {
-		return nil, a.classify(ctx, err, sent)
-	}
-	return body, nil
+	err = a.confirmed(ctx, r, func() (err error) {
+		var sent bool
+		if body, err = built.Stream(context.WithValue(ctx, sentKey{}, &sent)); err != nil {
+			return a.classify(ctx, err, sent)
+		}
+		return nil
+	})
+	return body, err
 }
 
 func (a *api) build(r request) (*rest.Request, error) {

@@ -103,6 +103,9 @@ func missingVerb(err error) string {
 	return ""
 }
 
+// lacksVerb reports whether the user is known to lack the right to a request that failed with err.
+func lacksVerb(err error) bool { return isDenial(err) && missingVerb(err) != "" }
+
 // isAbout reports whether err concerns the named object rather than something else,
 // such as its namespace or a quota.
 func isAbout(err error, name string) bool {

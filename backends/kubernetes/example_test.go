@@ -40,7 +40,8 @@ func Example() {
 	// On a server it prints: the lock is ours, with token 1
 }
 
-// The locks of a Deployment are stored in its annotations and are deleted with it.
+// The locks are stored in the annotations of a ConfigMap, which
+// `kubectl -n shop create configmap locks` has created.
 func ExampleOpenAnnotations() {
 	ctx := context.Background()
 	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
@@ -48,9 +49,9 @@ func ExampleOpenAnnotations() {
 		log.Fatal(err)
 	}
 	store, err := kubernetes.OpenAnnotations(ctx, config, kubernetes.AnnotationConfig{
-		Resource:  schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"},
+		Resource:  schema.GroupVersionResource{Version: "v1", Resource: "configmaps"},
 		Namespace: "shop",
-		Name:      "frontend",
+		Name:      "locks",
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -2,8 +2,8 @@
 //
 // There are two layouts. [Open] keeps each lock in its own Lease object
 // (coordination.k8s.io/v1), so `kubectl get leases` shows the holder.
-// [OpenAnnotations] keeps locks in the annotations of one object of any kind, which
-// may be the object that they protect. Begin with [Open] and [Store.CompareAndSwap].
+// [OpenAnnotations] keeps locks in the annotations of one object, such as a
+// ConfigMap. Begin with [Open] and [Store.CompareAndSwap].
 //
 // # Guarantees
 //
@@ -57,7 +57,7 @@
 //
 // # Failure model
 //
-// Each request is sent once. The client library's retries (up to ten, after status
+// A request that may have been applied is never sent again. The client library's retries (up to ten, after status
 // 429 and 5xx) and its rate limit (5 requests per second by default) are disabled
 // whatever the configuration: a retry could conflict with its own first attempt,
 // and a renewal must not be queued.
@@ -71,6 +71,11 @@
 // The definite errors are rejections by the server (status 400, 401, 403, 404, 409,
 // 413, 415, 422 and 429), errors before the request reached the HTTP transport, and
 // dial errors. Everything else is indefinite.
+//
+// A server that has just started denies every request, with status 401 or 403. The denial of a
+// call that the Store was allowed before is therefore [lock.ErrUnavailable] for 30 seconds, and
+// only then [lock.ErrRefused]. So is that of a new call while an allowed one fails too, which takes
+// up to two more requests to find out. A Store that was never allowed anything believes a denial.
 package kubernetes
 
 import (

@@ -243,7 +243,7 @@ func (l *leases) version(ctx context.Context, key string, old lock.Revision) (*o
 	}
 	o, err := l.fetch(ctx, key)
 	if err != nil {
-		return nil, notApplied(err)
+		return nil, outcome.NotApplied(err)
 	}
 	l.remember(key, o)
 	current, err := l.read(o, key)
@@ -290,7 +290,7 @@ func (l *leases) create(ctx context.Context, key string, value []byte) (lock.Rev
 		case forbidden && errors.Is(readErr, lock.ErrRefused):
 			return "", err
 		case readErr != nil:
-			return "", notApplied(readErr)
+			return "", outcome.NotApplied(readErr)
 		}
 		l.remember(key, o)
 		switch {
@@ -377,7 +377,7 @@ func (l *leases) remove(ctx context.Context, key string, old lock.Revision) erro
 	}
 	current, err := get(ctx, l, key) // the Lease has changed, but may be vacant
 	if err != nil {
-		return notApplied(err)
+		return outcome.NotApplied(err)
 	}
 	return &lock.ConflictError{Current: current, Known: true}
 }
@@ -395,7 +395,7 @@ func (l *leases) deleteOrVacate(ctx context.Context, key string, before *object)
 		if err == nil {
 			l.cache.Remove(key)
 		}
-		if missingVerb(err) == "" || outcome.DirOf(key) != "" {
+		if !lacksVerb(err) || outcome.DirOf(key) != "" {
 			return l.explain(err, key, lock.Revision(old))
 		}
 	}

@@ -49,7 +49,7 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock
 		},
 		Read: func(ctx context.Context) (*object, error) { return s.layout.fetch(ctx, key) },
 	})
-	if missingVerb(err) != "" && ctx.Err() == nil {
+	if lacksVerb(err) && ctx.Err() == nil {
 		s.unwatchable.Add(name, err, refusalTTL)
 	}
 	if err != nil {

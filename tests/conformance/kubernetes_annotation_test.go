@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -120,15 +121,57 @@ func TestKubernetesAnnotationsRefuseForeignRecords(t *testing.T) {
 	}
 }
 
-func TestKubernetesAnnotationsOnAnyKind(t *testing.T) {
-	namespace := freshNamespace(t, shared(t, "kubernetes"))
+func TestKubernetesAnnotationsRefuseObjectsThatOthersRewrite(t *testing.T) {
+	const (
+		pod      = `{"containers":[{"name":"c","image":"i"}]}`
+		workload = `"metadata":{"name":"x","annotations":{"a":"b"}},"spec":{"selector":{"matchLabels":{"a":"b"}},` +
+			`"template":{"metadata":{"labels":{"a":"b"}},"spec":` + pod + `}}`
+		owner   = `"metadata":{"name":"x","ownerReferences":[{"apiVersion":"v1","kind":"Pod","name":"boss","uid":"1","controller":%t}]}`
+		applied = `"metadata":{"name":"x","annotations":{"kubectl.kubernetes.io/last-applied-configuration":%q}}`
+		plain   = `"metadata":{"name":"x"}`
+	)
+	config := shared(t, "kubernetes").RESTConfig("")
+	admin := rawClient(t, shared(t, "kubernetes").RESTConfig(""))
+	for _, c := range []struct{ group, resource, body, says string }{
+		{"", "configmaps", plain, ""},
+		{"", "secrets", plain, ""},
+		{"", "configmaps", fmt.Sprintf(owner, false), ""},
+		{"", "configmaps", fmt.Sprintf(applied, `{"data":{}}`), ""},
+		{"coordination.k8s.io", "leases", plain, ""},
+		{"", "configmaps", fmt.Sprintf(owner, true), `Pod "boss"`},
+		{"", "configmaps", fmt.Sprintf(applied, `{"metadata":{"annotations":{"lock.lockproof.dev/k":"v"}}}`), "kubectl apply"},
+		{"", "pods", plain + `,"spec":` + pod, "pods"},
+		{"", "endpoints", plain, "endpoints"},
+		{"apps", "deployments", workload, "rollout undo"},
+		{"apps", "daemonsets", workload, "daemonsets.apps"},
+		{"apps", "statefulsets", workload, "statefulsets.apps"},
+		{"apps", "replicasets", workload, "replicasets.apps"},
+	} {
+		options := kubernetes.AnnotationConfig{
+			Resource: schema.GroupVersionResource{Group: c.group, Version: "v1", Resource: c.resource}, Name: "x",
+			Namespace: freshNamespace(t, shared(t, "kubernetes")),
+		}
+		root := "/apis/" + c.group
+		if c.group == "" {
+			root = "/api"
+		}
+		admin.must(http.MethodPost, root+"/v1/namespaces/"+options.Namespace+"/"+c.resource, typeJSON, "{"+c.body+"}")
+		var warnings []string
+		if c.says != "" {
+			if _, err := kubernetes.OpenAnnotations(t.Context(), config, options); !errors.Is(err, lock.ErrUnsafe) || !strings.Contains(err.Error(), c.says) {
+				t.Errorf("%s with %s: %v", c.resource, c.body, err)
+			}
+			options.AllowUnsafe, warnings = true, []string{c.says}
+		}
+		storetest.WantWarnings(t, func(logger *slog.Logger) {
+			options.Logger = logger
+			storetest.Create(t, openAnnotations(t, config, options), "k")
+		}, warnings...)
+	}
+}
+
+func TestKubernetesAnnotationsOnNamespace(t *testing.T) {
 	storetest.Create(t, openAnnotations(t, shared(t, "kubernetes").RESTConfig(""), kubernetes.AnnotationConfig{
-		Resource: schema.GroupVersionResource{Version: "v1", Resource: "namespaces"}, Name: namespace,
-	}), "k")
-	other := rawClient(t, shared(t, "kubernetes").RESTConfig(""))
-	other.must(http.MethodPost, "/apis/apps/v1/namespaces/"+namespace+"/deployments", typeJSON, `{"apiVersion":"apps/v1","kind":"Deployment",
-		"metadata":{"name":"d"},"spec":{"replicas":0,"selector":{"matchLabels":{"a":"b"}},"template":{"metadata":{"labels":{"a":"b"}},"spec":{"containers":[{"name":"c","image":"i"}]}}}}`)
-	storetest.Create(t, openAnnotations(t, shared(t, "kubernetes").RESTConfig(""), kubernetes.AnnotationConfig{
-		Resource: schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}, Namespace: namespace, Name: "d",
+		Resource: schema.GroupVersionResource{Version: "v1", Resource: "namespaces"}, Name: freshNamespace(t, shared(t, "kubernetes")),
 	}), "k")
 }

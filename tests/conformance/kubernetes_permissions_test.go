@@ -1,6 +1,7 @@
 package conformance_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,21 +35,26 @@ func restricted(t *testing.T, rules ...map[string]any) (config *rest.Config, nam
 		t.Skip("the cluster has no known unprivileged user")
 	}
 	namespace = freshNamespace(t, server)
+	config = server.RESTConfig("")
+	config.BearerToken = local.UnprivilegedToken(config.BearerToken)
+	grant(t, rawClient(t, server.RESTConfig("")), namespace, `{"kind":"User","name":"nobody"}`, config, rules...)
+	return config, namespace
+}
+
+// grant binds a Role with the rules to subject, and waits until config, which is the subject's, may read the Lease "report".
+func grant(t *testing.T, admin rawAPI, namespace, subject string, config *rest.Config, rules ...map[string]any) {
+	t.Helper()
 	role, err := json.Marshal(map[string]any{"metadata": map[string]any{"name": "report"}, "rules": rules})
 	storetest.Must(t, err)
-	admin := rawClient(t, server.RESTConfig(""))
 	rbac := "/apis/rbac.authorization.k8s.io/v1/namespaces/" + namespace
 	admin.must(http.MethodPost, rbac+"/roles", typeJSON, string(role))
 	admin.must(http.MethodPost, rbac+"/rolebindings", typeJSON, `{"metadata":{"name":"report"},
-		"subjects":[{"kind":"User","name":"nobody"}],"roleRef":{"kind":"Role","name":"report"}}`)
-	config = server.RESTConfig("")
-	config.BearerToken = local.UnprivilegedToken(config.BearerToken)
+		"subjects":[`+subject+`],"roleRef":{"kind":"Role","name":"report"}}`)
 	store := openLeases(t, config, namespace)
 	storetest.Eventually(t, "the Role takes effect", func() bool {
 		_, err := store.Get(t.Context(), "report")
 		return errors.Is(err, lock.ErrNotFound)
 	})
-	return config, namespace
 }
 
 // oneLease returns a user with the least permissions that docs/reference/backends.md names, on
@@ -160,14 +166,16 @@ func TestKubernetesForbiddenWatchIsNotRepeated(t *testing.T) {
 		config, namespace := restricted(t, leaseRule(verbs, "report"))
 		config, count := counted(config)
 		store := openLeases(t, config, namespace)
+		var first int64
 		for range 3 {
 			err := storetest.Await(t, storetest.StartWait(t.Context(), store, "report", ""))
 			if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "lacks the verb "+missing) {
 				t.Errorf("without %s: %v", missing, err)
 			}
+			first = cmp.Or(first, count.lists.Load())
 		}
-		if n := count.lists.Load(); n != 1 {
-			t.Errorf("without %s: %d lists", missing, n)
+		if n := count.lists.Load(); n != first || n > 2 { // a denial is confirmed once
+			t.Errorf("without %s: %d lists, %d of them for the first wait", missing, n, first)
 		}
 	}
 }

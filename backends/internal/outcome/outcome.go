@@ -71,6 +71,15 @@ func Classify(ctx context.Context, err error, sent bool, class error) error {
 	return WithCause(ctx, err)
 }
 
+// NotApplied makes the error of a read definite when the write that needed the read
+// was not applied.
+func NotApplied(err error) error {
+	if lock.Definite(err) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", lock.ErrUnavailable, err)
+}
+
 // WithCause adds the cause of ctx to err if ctx is done. Most client libraries
 // report only ctx.Err().
 func WithCause(ctx context.Context, err error) error {
