@@ -24,21 +24,20 @@
 //
 // # Caveats
 //
-// An eventually consistent global table does not provide mutual exclusion across
-// regions: conditions are checked in one region, and the last writer wins. All
-// clients of a lock must use the same region. Open warns about such a table.
+// Open refuses an eventually consistent global table, which checks conditions in one region and
+// lets the last writer win. It cannot see that without the permission DescribeTable.
 //
 // In production, allow GetItem, PutItem, DeleteItem, Query and DescribeTable, and
 // prefer on-demand capacity: a lease whose renewals are throttled expires.
 //
-// Do not enable DynamoDB's time to live on these items. Like restoring the table
-// from a backup, it loses holders and fencing tokens.
+// Restoring the table from a backup loses holders and fencing tokens. DynamoDB's time to live
+// does not apply to these items, because they have no numeric attribute.
 //
 // There is no Watch. A waiter polls, at the cost of one consistent read each time.
 //
 // # Failure model
 //
-// Each request is sent once; the SDK's retries are disabled whatever the client's
+// Apart from the check of the table, each request is sent once, whatever the client's
 // settings. A retry of a PutItem whose response was lost would conflict with the
 // first attempt, and retries after throttling would use up the lease. The lock does
 // its own retries, because it knows what it wrote. Go's HTTP transport resends a
@@ -55,14 +54,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
+	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
-	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -88,17 +86,19 @@ type Config struct {
 	// default is "key".
 	PartitionKey string
 	// SortKey is the name of the table's sort key, a string attribute. The default is
-	// "sort", or none if Open finds that the table has none.
+	// "sort", or none if the table has none.
 	SortKey string
-	// NoSortKey says that the table has no sort key. It is needed only with Unchecked.
+	// NoSortKey requires that the table has no sort key.
 	NoSortKey bool
 	// SortValue begins the sort key value of all lock items, which distinguishes them
 	// from the table's other items. It may have up to 79 bytes. The default is "lock".
 	SortValue string
-	// Unchecked makes Open skip its check of the table, which calls DescribeTable.
+	// Unchecked makes Open send no request. The first call then checks the table.
 	Unchecked bool
-	// Logger receives Open's warnings about a global table, or one it may not check.
-	// The default is [slog.Default].
+	// AllowUnsafe accepts a table that would be refused with [lock.ErrUnsafe].
+	AllowUnsafe bool
+	// Logger receives the risks that AllowUnsafe accepts, and a warning if Open may not check
+	// the table. The default is [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -143,11 +143,21 @@ type Store struct {
 	place  outcome.Place
 	client *dynamodb.Client
 	config Config
+	// candidates are the layouts that config allows. One with a sort key comes first.
+	candidates []layout
+	// layout is nil until the table has confirmed a candidate. Nothing is written before that.
+	layout atomic.Pointer[layout]
+	// undescribed is set if the user may not call DescribeTable.
+	undescribed atomic.Bool
 }
 
 // Open returns a Store on an existing table. It fails with [lock.ErrRefused] if the
 // table is missing or has a different key schema; the error says how to fix it.
-// Other errors come from the request, which ctx limits.
+// It fails with [lock.ErrUnsafe] if the table has [Risks]. Other errors come from the
+// request, which ctx limits.
+//
+// If the user may not call DescribeTable, the first call learns the key schema by reading its
+// own key, so a policy may allow only the keys of its locks.
 //
 // The Store uses the client's settings except for retries (see the failure model in
 // the package documentation).
@@ -158,62 +168,21 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 		return nil, fmt.Errorf("dynamodb: %w: %w", lock.ErrRefused, err)
 	}
 	s := &Store{
-		place:  outcome.Place(fmt.Sprintf("dynamodb: table %q", config.Table)),
-		client: dynamodb.New(client.Options(), SendOnce),
-		config: config,
+		place:      outcome.Place(fmt.Sprintf("dynamodb: table %q", config.Table)),
+		client:     dynamodb.New(client.Options(), SendOnce),
+		config:     config,
+		candidates: []layout{{config.PartitionKey, config.SortKey, config.SortValue}},
+	}
+	if anySort && !config.NoSortKey {
+		s.candidates = append(s.candidates, layout{partitionKey: config.PartitionKey})
 	}
 	if config.Unchecked {
 		return s, nil
 	}
-	ctx, cancel := outcome.WithDefaultTimeout(ctx)
-	defer cancel()
-	table, err := describe(ctx, s.client, config.Table)
-	if hasCode(err, codeAccessDenied) {
-		warn.Log(ctx, config.Logger, "dynamodb",
-			fmt.Sprintf("no permission to check table %q; allow dynamodb:DescribeTable, or set Config.Unchecked", config.Table))
-		if !anySort {
-			return s, nil
-		}
-		if err := s.probeSortKey(ctx); err != nil {
-			return nil, fmt.Errorf("%s: %w", s.place, err)
-		}
-		return s, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("dynamodb: %w", err)
-	}
-	if anySort && !hasSortKey(table) {
-		s.dropSortKey()
-	}
-	if err := checkKeys(table, config.PartitionKey, s.config.SortKey); err != nil {
-		return nil, fmt.Errorf("dynamodb: %w: table %q is unsuitable: %w", lock.ErrRefused, config.Table, err)
-	}
-	if table.TableStatus == types.TableStatusCreating || table.TableStatus == types.TableStatusDeleting {
-		return nil, fmt.Errorf("dynamodb: %w: table %q is %s; wait until it is ACTIVE, as CreateTable does",
-			lock.ErrUnavailable, config.Table, strings.ToLower(string(table.TableStatus)))
-	}
-	if len(table.Replicas) > 0 && table.MultiRegionConsistency != types.MultiRegionConsistencyStrong {
-		warn.Log(ctx, config.Logger, "dynamodb", fmt.Sprintf("table %q is an eventually consistent global table, so clients in different regions can hold the same lock; use a table in one region", config.Table))
+	if err := s.checkTable(ctx); err != nil {
+		return nil, fmt.Errorf("%s: %w", s.place, err)
 	}
 	return s, nil
-}
-
-// probeSortKey finds out whether the table has a sort key, for a user who may not call
-// DescribeTable. It reads an item with a sort key, which DynamoDB rejects if the table has none.
-func (s *Store) probeSortKey(ctx context.Context) error {
-	_, err := s.get(ctx, "lockproof-check")
-	if hasCode(err, codeValidation) {
-		s.dropSortKey()
-	}
-	if errors.Is(err, lock.ErrRefused) {
-		return nil // a policy may allow only certain keys
-	}
-	return err
-}
-
-func (s *Store) dropSortKey() {
-	s.config.SortKey = ""
-	s.config.SortValue = ""
 }
 
 // Capabilities declares ConflictReturnsCurrent.
@@ -229,24 +198,28 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 }
 
 func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
-	if err := s.checkKey(key); err != nil {
+	l, err := s.layoutFor(ctx, key)
+	if err != nil {
 		return lock.Record{}, err
 	}
-	input := &dynamodb.GetItemInput{TableName: &s.config.Table, Key: s.key(key), ConsistentRead: aws.Bool(true)}
-	output, err := call(ctx, s.client.GetItem, input)
+	output, err := s.getItem(ctx, l.key(key))
 	if err != nil || len(output.Item) == 0 {
 		return lock.Record{}, err
 	}
 	return decode(output.Item)
 }
 
+func (s *Store) getItem(ctx context.Context, key item, options ...func(*dynamodb.Options)) (*dynamodb.GetItemOutput, error) {
+	return call(ctx, s.client.GetItem, &dynamodb.GetItemInput{TableName: &s.config.Table, Key: key, ConsistentRead: aws.Bool(true)}, options...)
+}
+
 // CompareAndSwap writes value if key's current revision is old; "" means that the
 // item must not exist. A conflict is a *lock.ConflictError with the current record,
 // whose revision is empty if there is none.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	revision, err := s.put(ctx, key, value, func(input *dynamodb.PutItemInput) {
+	revision, err := s.put(ctx, key, value, func(l *layout, input *dynamodb.PutItemInput) {
 		input.ReturnValuesOnConditionCheckFailure = types.ReturnValuesOnConditionCheckFailureAllOld
-		input.ConditionExpression, input.ExpressionAttributeNames, input.ExpressionAttributeValues = s.condition(old)
+		input.ConditionExpression, input.ExpressionAttributeNames, input.ExpressionAttributeValues = l.condition(old)
 	})
 	return s.place.Written("write", key, revision, asConflict(err, old))
 }
@@ -258,48 +231,50 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 }
 
 func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error {
-	if err := s.checkKey(key); err != nil {
-		return err
-	}
 	if old == "" {
 		return fmt.Errorf("%w: the revision is empty", lock.ErrRefused)
 	}
-	input := &dynamodb.DeleteItemInput{TableName: &s.config.Table, Key: s.key(key)}
+	l, err := s.layoutFor(ctx, key)
+	if err != nil {
+		return err
+	}
+	input := &dynamodb.DeleteItemInput{TableName: &s.config.Table, Key: l.key(key)}
 	input.ReturnValuesOnConditionCheckFailure = types.ReturnValuesOnConditionCheckFailureAllOld
-	input.ConditionExpression, input.ExpressionAttributeNames, input.ExpressionAttributeValues = s.condition(old)
-	_, err := call(ctx, s.client.DeleteItem, input)
+	input.ConditionExpression, input.ExpressionAttributeNames, input.ExpressionAttributeValues = l.condition(old)
+	_, err = call(ctx, s.client.DeleteItem, input)
 	return asConflict(err, old)
 }
 
 // Put writes value unconditionally. Models of published locks use it; the reference
 // lock does not.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
-	revision, err := s.put(ctx, key, value, func(*dynamodb.PutItemInput) {})
+	revision, err := s.put(ctx, key, value, func(*layout, *dynamodb.PutItemInput) {})
 	return s.place.Written("put", key, revision, err)
 }
 
 // Remove deletes key's item unconditionally. A missing item is not an error. Models
 // of published locks use it; the reference lock does not.
 func (s *Store) Remove(ctx context.Context, key string) error {
-	err := s.checkKey(key)
+	l, err := s.layoutFor(ctx, key)
 	if err == nil {
-		_, err = call(ctx, s.client.DeleteItem, &dynamodb.DeleteItemInput{TableName: &s.config.Table, Key: s.key(key)})
+		_, err = call(ctx, s.client.DeleteItem, &dynamodb.DeleteItemInput{TableName: &s.config.Table, Key: l.key(key)})
 	}
 	return s.place.Wrap("remove", key, err)
 }
 
 // put writes an item with a new revision. condition may add a condition to the
 // request.
-func (s *Store) put(ctx context.Context, key string, value []byte, condition func(*dynamodb.PutItemInput)) (lock.Revision, error) {
-	if err := s.checkKey(key); err != nil {
+func (s *Store) put(ctx context.Context, key string, value []byte, condition func(*layout, *dynamodb.PutItemInput)) (lock.Revision, error) {
+	l, err := s.layoutFor(ctx, key)
+	if err != nil {
 		return "", err
 	}
-	attributes, revision := s.encode(key, value)
-	if err := s.checkSize(key, revision, value); err != nil {
+	attributes, revision := l.encode(key, value)
+	if err := l.checkSize(key, revision, value); err != nil {
 		return "", err
 	}
 	input := &dynamodb.PutItemInput{TableName: &s.config.Table, Item: attributes}
-	condition(input)
-	_, err := call(ctx, s.client.PutItem, input)
+	condition(l, input)
+	_, err = call(ctx, s.client.PutItem, input)
 	return revision, err
 }

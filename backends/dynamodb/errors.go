@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/aws/smithy-go"
@@ -18,7 +19,7 @@ import (
 )
 
 // SendOnce is an option of dynamodb.New that disables the SDK's retries, and avoids a race in the SDK that
-// they would hide. Open applies it by itself; it is for a client that package docstore uses.
+// they would hide. Open and package docstore apply it by themselves.
 func SendOnce(o *dynamodb.Options) {
 	o.Retryer = aws.NopRetryer{}
 	o.HTTPClient = sender{o.HTTPClient}
@@ -56,14 +57,16 @@ type sentKey struct{}
 
 // call makes one request and classifies its error. A failed condition is returned
 // unchanged.
-func call[In, Out any](ctx context.Context, method func(context.Context, *In, ...func(*dynamodb.Options)) (*Out, error), input *In) (*Out, error) {
+func call[In, Out any](ctx context.Context, method func(context.Context, *In, ...func(*dynamodb.Options)) (*Out, error), input *In,
+	options ...func(*dynamodb.Options),
+) (*Out, error) {
 	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, err
 	}
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	var sent bool
-	output, err := method(context.WithValue(ctx, sentKey{}, &sent), input)
+	output, err := method(context.WithValue(ctx, sentKey{}, &sent), input, options...)
 	if err != nil {
 		return nil, classify(ctx, err, sent)
 	}
@@ -87,6 +90,9 @@ func errorClass(err error) error {
 	var api smithy.APIError
 	if !errors.As(err, &resp) || resp.HTTPStatusCode() != http.StatusBadRequest || !errors.As(err, &api) {
 		return nil
+	}
+	if (retry.RetryableError{}).IsErrorRetryable(err).Bool() {
+		return lock.ErrUnavailable // the SDK has found a clock skew, which can also cause AccessDeniedException
 	}
 	switch api.ErrorCode() {
 	case "ProvisionedThroughputExceededException", "RequestLimitExceeded", "ThrottlingException", "Throttling", "LimitExceededException":

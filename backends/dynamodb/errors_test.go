@@ -45,7 +45,7 @@ func fails(err error) func(*http.Request) (*http.Response, error) {
 	return func(*http.Request) (*http.Response, error) { return nil, err }
 }
 
-// openFake opens a Store on f, with a client that is configured to retry.
+// openFake opens a Store on f that knows its table, with a client that is configured to retry.
 func openFake(t *testing.T, f *transport, provider aws.CredentialsProvider) *Store {
 	t.Helper()
 	client := dynamodb.New(dynamodb.Options{
@@ -56,6 +56,7 @@ func openFake(t *testing.T, f *transport, provider aws.CredentialsProvider) *Sto
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.layout.Store(&s.candidates[0])
 	return s
 }
 

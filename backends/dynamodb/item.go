@@ -1,7 +1,6 @@
 package dynamodb
 
 import (
-	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -32,44 +31,57 @@ const maxSortValue = maxSortKey - 1 - 944
 
 type item = map[string]types.AttributeValue
 
+// layout says where a table keeps the item of a key. See the package documentation.
+type layout struct {
+	partitionKey string
+	// sortKey and sortValue are empty if the table has no sort key.
+	sortKey, sortValue string
+}
+
+func (l layout) String() string {
+	if l.sortKey == "" {
+		return fmt.Sprintf("the partition key %q alone", l.partitionKey)
+	}
+	return fmt.Sprintf("the keys %q and %q", l.partitionKey, l.sortKey)
+}
+
 // checkKey rejects an invalid key. Invalid UTF-8 would be sent with replacement
 // characters, so two such keys could collide.
-func (s *Store) checkKey(key string) error {
+func (l layout) checkKey(key string) error {
 	if !utf8.ValidString(key) {
 		return fmt.Errorf("%w: the key is not valid UTF-8", lock.ErrRefused)
 	}
-	_, sort := s.locate(key)
-	return cmp.Or(outcome.CheckKey(key, maxKey), outcome.CheckSize("its sort key", len(sort), maxSortKey))
+	_, sort := l.locate(key)
+	return outcome.CheckSize("its sort key", len(sort), maxSortKey)
 }
 
 // checkSize rejects an item that exceeds DynamoDB's size limit.
-func (s *Store) checkSize(key string, revision lock.Revision, value []byte) error {
-	partition, sort := s.locate(key)
-	size := len(s.config.PartitionKey) + len(partition) + len(s.config.SortKey) + len(sort) +
+func (l layout) checkSize(key string, revision lock.Revision, value []byte) error {
+	partition, sort := l.locate(key)
+	size := len(l.partitionKey) + len(partition) + len(l.sortKey) + len(sort) +
 		len(attributeRevision) + len(revision) + len(attributeValue) + len(value)
 	return outcome.CheckSize("the item", size, maxItem)
 }
 
-// locate returns the values of the partition key and the sort key of key's item. See the
-// package documentation.
-func (s *Store) locate(key string) (partition, sort string) {
+// locate returns the values of the partition key and the sort key of key's item.
+func (l layout) locate(key string) (partition, sort string) {
 	dir := outcome.DirOf(key)
-	if dir == "" || s.config.SortKey == "" {
-		return key, s.config.SortValue
+	if dir == "" || l.sortKey == "" {
+		return key, l.sortValue
 	}
-	return dir, s.config.SortValue + "/" + key[len(dir):]
+	return dir, l.sortValue + "/" + key[len(dir):]
 }
 
 // keyOf is the inverse of locate. It reports false for an item of another application or
 // another SortValue.
-func (s *Store) keyOf(r item) (key string, ok bool) {
-	partition := text(r[s.config.PartitionKey])
-	sort := text(r[s.config.SortKey])
+func (l layout) keyOf(r item) (key string, ok bool) {
+	partition := text(r[l.partitionKey])
+	sort := text(r[l.sortKey])
 	key = partition
-	if name, inDir := strings.CutPrefix(sort, s.config.SortValue+"/"); inDir {
+	if name, inDir := strings.CutPrefix(sort, l.sortValue+"/"); inDir {
 		key += name
 	}
-	wantPartition, wantSort := s.locate(key)
+	wantPartition, wantSort := l.locate(key)
 	return key, partition == wantPartition && sort == wantSort
 }
 
@@ -82,18 +94,18 @@ func text(attribute types.AttributeValue) string {
 }
 
 // key returns the primary key of key's item.
-func (s *Store) key(key string) item {
-	partition, sort := s.locate(key)
-	r := item{s.config.PartitionKey: &types.AttributeValueMemberS{Value: partition}}
-	if s.config.SortKey != "" {
-		r[s.config.SortKey] = &types.AttributeValueMemberS{Value: sort}
+func (l layout) key(key string) item {
+	partition, sort := l.locate(key)
+	r := item{l.partitionKey: &types.AttributeValueMemberS{Value: partition}}
+	if l.sortKey != "" {
+		r[l.sortKey] = &types.AttributeValueMemberS{Value: sort}
 	}
 	return r
 }
 
 // encode returns the item for a new version, and its revision.
-func (s *Store) encode(key string, value []byte) (item, lock.Revision) {
-	r, revision := s.key(key), rand.Text() // 26 characters, over 128 bits
+func (l layout) encode(key string, value []byte) (item, lock.Revision) {
+	r, revision := l.key(key), rand.Text() // 26 characters, over 128 bits
 	r[attributeRevision] = &types.AttributeValueMemberS{Value: revision}
 	if utf8.Valid(value) {
 		r[attributeValue] = &types.AttributeValueMemberS{Value: string(value)}
@@ -126,9 +138,9 @@ var errForeign = fmt.Errorf("%w: the item was not written by this package: it ne
 	lock.ErrRefused, attributeRevision, attributeValue)
 
 // condition returns the condition that an item has the revision old, or does not exist if that is empty.
-func (s *Store) condition(old lock.Revision) (expression *string, names map[string]string, values item) {
+func (l layout) condition(old lock.Revision) (expression *string, names map[string]string, values item) {
 	if old == "" {
-		return new("attribute_not_exists(#k)"), map[string]string{"#k": s.config.PartitionKey}, nil
+		return new("attribute_not_exists(#k)"), map[string]string{"#k": l.partitionKey}, nil
 	}
 	return new("#r = :old"), map[string]string{"#r": attributeRevision}, item{":old": &types.AttributeValueMemberS{Value: string(old)}}
 }

@@ -1,6 +1,7 @@
 package dynamodb
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -13,22 +14,23 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// CanScan returns nil if the table has a sort key.
+// CanScan returns nil if the table has a sort key, or may have one as far as the Store knows.
 func (s *Store) CanScan() error {
-	if s.config.SortKey != "" {
-		return nil
+	if l := cmp.Or(s.layout.Load(), &s.candidates[0]); l.sortKey == "" {
+		return fmt.Errorf("%s: %w", s.place, l.errNoScan())
 	}
-	return fmt.Errorf("%s: %w: it has no sort key, and DynamoDB cannot add one; "+
+	return nil
+}
+
+func (l layout) errNoScan() error {
+	return fmt.Errorf("%w: it has no sort key, and DynamoDB cannot add one; "+
 		"use a new table with the partition key %q and the sort key %q, both strings, as CreateTable makes by default",
-		s.place, lock.ErrRefused, s.config.PartitionKey, DefaultSortKey)
+		lock.ErrRefused, l.partitionKey, DefaultSortKey)
 }
 
 // Scan returns the records in dir. It takes one strongly consistent Query for each MB, and
 // needs the permission dynamodb:Query.
 func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
-	if err := s.CanScan(); err != nil {
-		return nil, err
-	}
 	records, err := s.scan(ctx, dir)
 	return s.place.Scanned(dir, records, err)
 }
@@ -37,15 +39,19 @@ func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, e
 	if err := outcome.CheckDir(dir, maxKey); err != nil {
 		return nil, err
 	}
-	if err := s.checkKey(dir); err != nil {
+	l, err := s.layoutFor(ctx, dir)
+	if err != nil {
 		return nil, err
 	}
-	partition, sort := s.locate(dir)
+	if l.sortKey == "" {
+		return nil, l.errNoScan()
+	}
+	partition, sort := l.locate(dir)
 	input := &dynamodb.QueryInput{
 		TableName:                &s.config.Table,
 		ConsistentRead:           aws.Bool(true),
 		KeyConditionExpression:   aws.String("#k = :dir AND begins_with(#s, :sort)"),
-		ExpressionAttributeNames: map[string]string{"#k": s.config.PartitionKey, "#s": s.config.SortKey},
+		ExpressionAttributeNames: map[string]string{"#k": l.partitionKey, "#s": l.sortKey},
 		ExpressionAttributeValues: item{
 			":dir":  &types.AttributeValueMemberS{Value: partition},
 			":sort": &types.AttributeValueMemberS{Value: sort},
@@ -58,7 +64,7 @@ func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, e
 			return nil, err
 		}
 		for _, found := range page.Items {
-			key, ok := s.keyOf(found)
+			key, ok := l.keyOf(found)
 			if !ok {
 				continue
 			}
@@ -76,16 +82,20 @@ func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, e
 // List returns the keys that begin with prefix. It reads the whole table, 1 MB at a
 // time, which consumes read capacity and needs the permission dynamodb:Scan.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
+	l, err := s.layoutFor(ctx, "lockproof-check") // a user who may read the whole table may read any key
+	if err != nil {
+		return nil, fmt.Errorf("%s: list: %w", s.place, err)
+	}
 	input := &dynamodb.ScanInput{
 		TableName:                &s.config.Table,
 		ConsistentRead:           aws.Bool(true),
 		ProjectionExpression:     aws.String("#k"),
 		FilterExpression:         aws.String("attribute_exists(#r)"),
-		ExpressionAttributeNames: map[string]string{"#k": s.config.PartitionKey, "#r": attributeRevision},
+		ExpressionAttributeNames: map[string]string{"#k": l.partitionKey, "#r": attributeRevision},
 	}
-	if s.config.SortKey != "" {
+	if l.sortKey != "" {
 		input.ProjectionExpression = aws.String("#k, #s")
-		input.ExpressionAttributeNames["#s"] = s.config.SortKey
+		input.ExpressionAttributeNames["#s"] = l.sortKey
 	}
 	var keys []string
 	for {
@@ -94,7 +104,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 			return nil, fmt.Errorf("%s: list: %w", s.place, err)
 		}
 		for _, found := range page.Items {
-			if key, ok := s.keyOf(found); ok && strings.HasPrefix(key, prefix) {
+			if key, ok := l.keyOf(found); ok && strings.HasPrefix(key, prefix) {
 				keys = append(keys, key)
 			}
 		}

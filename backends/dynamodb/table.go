@@ -132,31 +132,25 @@ func waitActive(ctx context.Context, client *dynamodb.Client, name string) (*typ
 	}
 }
 
-// describe calls DescribeTable. Its errors name the table and the fix.
-func describe(ctx context.Context, client *dynamodb.Client, name string) (*types.TableDescription, error) {
-	output, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &name})
-	if err == nil {
-		return output.Table, nil
-	}
+// describe calls DescribeTable. Its errors name the fix.
+func describe(ctx context.Context, client *dynamodb.Client, name string, options ...func(*dynamodb.Options)) (*types.TableDescription, error) {
+	output, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &name}, options...)
 	var missing *types.ResourceNotFoundException
 	switch region := client.Options().Region; {
+	case err == nil && output.Table == nil:
+		return nil, errors.New("the response to DescribeTable has no table")
+	case err == nil:
+		return output.Table, nil
 	case errors.As(err, &missing):
-		return nil, fmt.Errorf("%w: there is no table %q in region %q; create it with CreateTable, or check the region and the endpoint: %w", lock.ErrRefused, name, region, err)
+		err = fmt.Errorf("there is no such table in region %q; create it with CreateTable, or check the region and the endpoint: %w", region, err)
 	case hasCode(err, codeAccessDenied):
-		return nil, fmt.Errorf("%w: no permission to describe table %q in region %q; allow dynamodb:DescribeTable: %w",
-			lock.ErrRefused, name, region, err)
+		err = fmt.Errorf("no permission to describe it in region %q; allow dynamodb:DescribeTable: %w", region, err)
 	}
-	if class := errorClass(err); class != nil {
-		return nil, fmt.Errorf("%w: table %q: %w", class, name, err)
-	}
-	return nil, fmt.Errorf("table %q: %w", name, outcome.WithCause(ctx, err))
+	return nil, outcome.Classify(ctx, err, true, errorClass(err))
 }
 
-// Error codes for which the SDK has no type.
-const (
-	codeAccessDenied = "AccessDeniedException"
-	codeValidation   = "ValidationException"
-)
+// codeAccessDenied is an error code for which the SDK has no type.
+const codeAccessDenied = "AccessDeniedException"
 
 func hasCode(err error, code string) bool {
 	var api smithy.APIError

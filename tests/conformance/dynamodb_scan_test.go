@@ -2,14 +2,9 @@ package conformance_test
 
 import (
 	"context"
-	"io"
-	"log/slog"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
-
-	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/tests/internal/storetest"
@@ -25,30 +20,6 @@ func TestDynamoDBContractWithoutSortKey(t *testing.T) {
 		t.Error("CanScan:", err)
 	}
 	storetest.ContractWithoutScan(t, store, openDynamoDB(t, client, dynamodb.Config{Table: table, NoSortKey: true, Unchecked: true}))
-}
-
-// noDescribe denies DescribeTable, since DynamoDB Local has no permissions.
-type noDescribe struct{ next sdk.HTTPClient }
-
-func (d noDescribe) Do(r *http.Request) (*http.Response, error) {
-	if !strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".DescribeTable") {
-		return d.next.Do(r)
-	}
-	body := strings.NewReader(`{"__type":"com.amazon.coral.service#AccessDeniedException"}`)
-	return &http.Response{StatusCode: http.StatusBadRequest, Request: r, Header: http.Header{}, Body: io.NopCloser(body)}, nil
-}
-
-func TestDynamoDBOpenFindsSortKeyWithoutDescribeTable(t *testing.T) {
-	client := connectDynamoDB(t, "")
-	denied := sdk.New(client.Options(), func(o *sdk.Options) { o.HTTPClient = noDescribe{o.HTTPClient} })
-	for _, none := range []bool{false, true} {
-		table := freshDynamoDBTable(t, client, dynamodb.TableConfig{NoSortKey: none})
-		store := openDynamoDB(t, denied, dynamodb.Config{Table: table, Logger: slog.New(slog.DiscardHandler)})
-		storetest.Create(t, store, "dir/k")
-		if err := store.CanScan(); (err != nil) != none {
-			t.Errorf("NoSortKey %t: CanScan returned %v", none, err)
-		}
-	}
 }
 
 // One SortValue may begin with another.

@@ -35,7 +35,7 @@ func openDynamoDB(ctx context.Context, o Options) (lock.Store, func(), error) {
 		}
 	})
 	store, err := openOrCreate(o, func() (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, client, dynamodb.Config{Table: o.namespace(), Logger: o.Logger})
+		return dynamodb.Open(ctx, client, dynamodb.Config{Table: o.namespace(), AllowUnsafe: o.AllowUnsafe, Logger: o.Logger})
 	}, func() error {
 		return dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: o.namespace()})
 	})
