@@ -29,9 +29,10 @@
 // overwrites a document without a revision regardless of the condition; only a
 // program that bypasses this package can create one.
 //
-// Reads must be strongly consistent. Those of awsdynamodb are not by default; see
-// Config.BeforeRead. In production the collection must also have no time to live
-// and accept writes in only one region at a time, which Open cannot check.
+// Reads must be strongly consistent. On DynamoDB the store makes them so, and Open refuses an
+// eventually consistent global table. For a driver that this package does not know, see
+// Config.ConsistentReads. Its collection must also have no time to live and accept writes in
+// only one region at a time, which Open cannot check.
 //
 // # Deletion
 //
@@ -43,19 +44,15 @@
 //
 // # Failure model
 //
-// Drivers retry internally: the AWS SDK makes three attempts, and gcpfirestore's
-// client retries until the context is done. A write whose response was lost may
+// On DynamoDB the store repeats only writes that were rejected. Other drivers may repeat any,
+// as gcpfirestore does until the context is done. A write whose response was lost may
 // then conflict with itself, so the store reads the document after each conflict.
 // If its Version is that of the write, the write succeeded. If it has been
 // overwritten, the store reports a conflict, and the lock finds any remaining
 // effect of its write in the record. A delayed first attempt fails, because
 // revisions never repeat, with one exception: a create can still succeed if the
-// document was deleted in between. Throttling is indefinite, because it may hit the
-// retry of an applied write.
-//
-// Disable retries where the driver allows it, especially if locks are deleted on
-// release: give the AWS client the option SendOnce of package backends/dynamodb, and
-// set CallOptions.Commit of the Firestore client to nil.
+// document was deleted in between. The lock allows for that, because it repeats slow requests
+// itself. Throttling is indefinite, because it may hit the retry of an applied write.
 //
 // The definite errors are failed conditions, invalid requests and permission
 // errors. Everything else is indefinite.
@@ -67,11 +64,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 
+	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"gocloud.dev/docstore"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/policy"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -102,14 +102,15 @@ type Config struct {
 	// that docstore can encode.
 	Fields map[string]any
 	// BeforeRead, if set, is passed to docstore's ActionList.BeforeDo for each read.
-	// Set it to consistent.DynamoDB to make the reads of a DynamoDB collection
-	// strongly consistent, however it was opened.
 	BeforeRead func(as func(any) bool) error
 	// ConsistentReads declares that reads are strongly consistent without BeforeRead,
-	// as for a MongoDB collection with majority reads or a DynamoDB collection opened
-	// with the ConsistentRead option. If neither is set, Open rejects a collection
-	// with string revisions, which those two drivers have.
+	// as for a MongoDB collection with majority reads. If neither is set, Open refuses a
+	// collection with string revisions, unless it is on DynamoDB.
 	ConsistentReads bool
+	// AllowUnsafe accepts a collection that Open would refuse with [lock.ErrUnsafe].
+	AllowUnsafe bool
+	// Logger receives the risks that AllowUnsafe accepts. The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 func (c Config) withDefaults() Config {
@@ -140,11 +141,14 @@ func (c Config) validate() error {
 type Store struct {
 	coll   *docstore.Collection
 	config Config
+	// writer takes the writes in place of coll. It is nil except on DynamoDB.
+	writer *docstore.Collection
 }
 
 // Open probes a collection and returns a Store on it. The probe writes and removes
 // a document whose key begins with "lockproof-open-", in about 15 requests. Open
-// fails with [lock.ErrRefused] if the collection is unsuitable; the error says how
+// fails with [lock.ErrRefused] if the collection is unsuitable, and with
+// [lock.ErrUnsafe] if it could lose a write or read an old one; the error says how
 // to fix it. Other errors come from the requests, which ctx limits (to 5 seconds if
 // it has no deadline).
 func Open(ctx context.Context, coll *docstore.Collection, config Config) (*Store, error) {
@@ -158,10 +162,24 @@ func Open(ctx context.Context, coll *docstore.Collection, config Config) (*Store
 	s := &Store{coll: coll, config: config}
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	if err := s.probeCollection(ctx); err != nil {
+	if err := s.prepare(ctx); err != nil {
 		return nil, fmt.Errorf("docstore: open: %w", err)
 	}
 	return s, nil
+}
+
+// prepare probes the collection, and sets what its driver needs.
+func (s *Store) prepare(ctx context.Context) error {
+	var client *sdk.Client
+	if s.coll.As(&client) {
+		return s.prepareDynamoDB(ctx, client)
+	}
+	return s.probeCollection(ctx)
+}
+
+// checkRisks refuses a collection that has risks, unless the configuration accepts them.
+func (s *Store) checkRisks(ctx context.Context, risks ...string) error {
+	return policy.Check(ctx, string(place), s.config.AllowUnsafe, s.config.Logger, risks)
 }
 
 // Capabilities declares none. A conflict does carry the current record, but that
@@ -278,7 +296,7 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 	// The key is already deleted, so this step may fail. A delayed delete is harmless
 	// too, because it names the tombstone's revision.
 	if tombstone[s.config.RevisionField], err = s.parse(revision); err == nil {
-		_ = s.coll.Delete(ctx, tombstone)
+		_ = cmp.Or(s.writer, s.coll).Delete(ctx, tombstone)
 	}
 	return nil
 }
@@ -302,16 +320,27 @@ func (s *Store) write(ctx context.Context, doc map[string]any, condition any) (l
 		return "", err
 	}
 	doc[s.config.RevisionField] = condition
-	var err error
+	coll, err := s.forWrites(ctx)
+	if err != nil {
+		return "", err
+	}
 	if condition == nil {
-		err = s.coll.Create(ctx, doc)
+		err = coll.Create(ctx, doc)
 	} else {
-		err = s.coll.Replace(ctx, doc)
+		err = coll.Replace(ctx, doc)
 	}
 	if err != nil {
 		return "", err
 	}
 	return s.format(doc[s.config.RevisionField])
+}
+
+// forWrites returns the collection that takes writes. It fails if the caller has closed its own.
+func (s *Store) forWrites(ctx context.Context) (*docstore.Collection, error) {
+	if s.writer == nil {
+		return s.coll, nil
+	}
+	return s.writer, s.coll.Actions().Do(ctx) // an empty list sends nothing
 }
 
 // read fetches a document or tombstone. It fails with lock.ErrNotFound if there is

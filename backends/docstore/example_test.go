@@ -11,8 +11,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// A collection of any driver works. With DynamoDB, set Config.BeforeRead to
-// consistent.DynamoDB.
+// A collection of any driver works.
 func Example() {
 	ctx := context.Background()
 	coll, err := memdocstore.OpenCollection("ID", nil)

@@ -124,7 +124,8 @@ func (s *Store) checkDriver(ctx context.Context, revision lock.Revision) error {
 	switch parsed := parsed.(type) {
 	case string:
 		if s.config.BeforeRead == nil && !s.config.ConsistentReads {
-			return fmt.Errorf("%w: its revisions are strings, like those of DynamoDB, whose reads may be stale by default; set Config.BeforeRead to consistent.DynamoDB, or Config.ConsistentReads if no read can be stale", lock.ErrRefused)
+			return s.checkRisks(ctx, "the collection's revisions are strings, like those of MongoDB, whose reads may be stale; "+
+				"make them strongly consistent and set Config.ConsistentReads, or use backends/mongodb")
 		}
 	case int64:
 		return s.checkCounter(ctx, parsed)

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/lockproof/lockproof/backends/docstore"
-	"github.com/lockproof/lockproof/backends/docstore/consistent"
 	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
@@ -48,7 +47,6 @@ func onMemory() docstoreDriver {
 func onDynamoDB() docstoreDriver {
 	return docstoreDriver{
 		name:    "awsdynamodb",
-		config:  docstore.Config{BeforeRead: consistent.DynamoDB},
 		fresh:   freshDocstoreTable,
 		address: func(t testing.TB) string { return shared(t, "dynamodb").URL()[len("http://"):] },
 	}

@@ -24,7 +24,6 @@ import (
 	"gocloud.dev/docstore/gcpfirestore"
 
 	"github.com/lockproof/lockproof/backends/docstore"
-	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/internal/storetest"
@@ -144,13 +143,12 @@ func TestDocstoreConflictSurvivesFailedRead(t *testing.T) {
 	p := startErrorProxy(t)
 	coll := dynamoCollection(t, p.url, table, "")
 	failing := onDynamoDB().config
-	before := failing.BeforeRead
 	var broken atomic.Bool
-	failing.BeforeRead = func(as func(any) bool) error {
+	failing.BeforeRead = func(func(any) bool) error {
 		if broken.Load() {
 			return errors.New("no reads today")
 		}
-		return before(as)
+		return nil
 	}
 	store := openDocstore(t, coll, failing)
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", []byte("v")); err != nil {
@@ -239,9 +237,8 @@ func docstoreBehindProxy(t *testing.T, d docstoreDriver) (direct, proxied *docst
 	return openDocstore(t, opener(t, ""), d.config), openDocstore(t, opener(t, p.Addr()), d.config), p
 }
 
-// The AWS SDK retries the write, which conflicts with its first attempt; the
-// Version field reveals that. Firestore's client may or may not retry. In neither
-// case may the error be definite.
+// Firestore's client may retry the write, which then conflicts with its first attempt; the
+// Version field reveals that. With or without a retry, the error must not be definite.
 func TestDocstoreLostReplyIsNotConflict(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, d docstoreDriver) {
 		direct, proxied, proxy := docstoreBehindProxy(t, d)
@@ -273,8 +270,7 @@ func TestDocstoreLostReplyIsNotConflict(t *testing.T) {
 	})
 }
 
-// The settings that the package documentation recommends disable the drivers'
-// retries, so the write stays in doubt.
+// Without retries the write stays in doubt. On DynamoDB that needs no setting.
 func TestDocstoreLostReplyWithoutRetriesIsIndefinite(t *testing.T) {
 	// Over HTTP/2 the first byte from the server may be a control frame, so the
 	// connection may be cut before the write is applied.
@@ -300,7 +296,6 @@ func TestDocstoreLostReplyWithoutRetriesIsIndefinite(t *testing.T) {
 		proxy := storetest.Proxy(t, d.address(t))
 		client, closeIdle := shared(t, "dynamodb").DynamoDB(proxy.Addr())
 		t.Cleanup(closeIdle)
-		client = sdk.New(client.Options(), dynamodb.SendOnce)
 		coll, err := awsdynamodb.OpenCollection(client, table, "ID", "", nil)
 		lost(t, closeCollectionAfter(t, coll, err), d.config, proxy, !overHTTP2)
 	})

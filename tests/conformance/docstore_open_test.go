@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 	gocloud "gocloud.dev/docstore"
 	awsdynamodb "gocloud.dev/docstore/awsdynamodb/v2"
 	"gocloud.dev/docstore/memdocstore"
@@ -72,11 +75,42 @@ func TestDocstoreContractWithCustomFields(t *testing.T) {
 	storetest.ContractWithoutScan(t, openDocstore(t, coll, docstore.Config{KeyField: "_id", RevisionField: "Rev"}), nil)
 }
 
-func TestDocstoreOpenRefusesStaleReads(t *testing.T) {
-	coll := onDynamoDB().fresh(t)(t, "")
-	cannotOpen(t, coll, docstore.Config{}, "consistent.DynamoDB", "ConsistentReads")
+// DynamoDB Local has no global tables, so the description is edited on its way.
+func TestDocstoreOpenRefusesGlobalTable(t *testing.T) {
+	client := sdk.New(connectDynamoDB(t, "").Options(), func(o *sdk.Options) { o.Interceptors.AddAfterExecution(addReplica{}) })
+	coll, err := awsdynamodb.OpenCollection(client, makeDocstoreTable(t, ""), "ID", "", nil)
+	checkUnsafe(t, closeCollectionAfter(t, coll, err), docstore.Config{}, "global table")
+}
+
+type addReplica struct{}
+
+func (addReplica) AfterExecution(_ context.Context, in *smithyhttp.InterceptorContext) error {
+	if output, ok := in.Output.(*sdk.DescribeTableOutput); ok {
+		output.Table.Replicas = []types.ReplicaDescription{{RegionName: new("eu-west-1")}}
+	}
+	return nil
+}
+
+func TestDocstoreOpenRefusesFieldThatExpires(t *testing.T) {
+	table := makeDocstoreTable(t, "")
+	_, err := connectDynamoDB(t, "").UpdateTimeToLive(t.Context(), &sdk.UpdateTimeToLiveInput{
+		TableName: &table, TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: new("expires"), Enabled: new(true)},
+	})
+	storetest.Must(t, err)
+	coll := dynamoCollection(t, "", table, "")
+	openDocstore(t, coll, docstore.Config{Fields: map[string]any{"team": 7}})
+	checkUnsafe(t, coll, docstore.Config{Fields: map[string]any{"expires": time.Now().Add(time.Hour).Unix()}}, "time to live")
+}
+
+// checkUnsafe checks that Open accepts coll only with AllowUnsafe, and names the risk either way.
+func checkUnsafe(t *testing.T, coll *gocloud.Collection, config docstore.Config, risk string) {
+	t.Helper()
+	cannotOpen(t, coll, config, risk, "AllowUnsafe")
 	checkEmpty(t, coll)
-	openDocstore(t, coll, docstore.Config{ConsistentReads: true})
+	storetest.WantWarnings(t, func(logger *slog.Logger) {
+		config.AllowUnsafe, config.Logger = true, logger
+		openDocstore(t, coll, config)
+	}, risk)
 }
 
 // Check the requests as they are sent.

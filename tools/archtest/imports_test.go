@@ -30,6 +30,8 @@ var layers = []layer{
 	{dir: "lockotel", only: []string{"lock"}, external: true},
 	{dir: "backends/internal", only: []string{"lock"}},
 	{dir: "backends", only: []string{"lock", "backends/internal"}, external: true},
+	// A collection on DynamoDB needs the client options and checks of the native backend.
+	{dir: "backends/docstore", only: []string{"lock", "backends/internal", "backends/dynamodb"}, external: true},
 	{dir: "internal/servers/connect", only: []string{"lock", "backends", "internal"}, external: true},
 	{dir: "adapters", only: []string{}},
 	{dir: "adapters/libraries", only: []string{}, external: true},

@@ -51,7 +51,7 @@ var modules = []requirements{
 	{"backends/redis", []string{module, "github.com/redis/go-redis/v9"}, []string{
 		"github.com/cespare/xxhash/v2", "go.uber.org/atomic", "golang.org/x/sys",
 	}, "a user of one store gets its SDK and no other's", ""},
-	{"backends/docstore", []string{module, "gocloud.dev", "github.com/aws/aws-sdk-go-v2", "github.com/aws/aws-sdk-go-v2/service/dynamodb"}, nil, "a user of one store gets its SDK; DynamoDB must be told to read what was written", ""},
+	{"backends/docstore", []string{module, module + "/backends/dynamodb", "gocloud.dev", "github.com/aws/aws-sdk-go-v2", "github.com/aws/aws-sdk-go-v2/service/dynamodb"}, nil, "a user of one store gets its SDK; DynamoDB must be told to read what was written", ""},
 	{"lockotel", []string{module, "go.opentelemetry.io/"}, nil, "OpenTelemetry is optional", ""},
 	{"internal/servers", []string{""}, nil, "it starts every kind of server, and connects to it", ""},
 	{"testbed", []string{module, module + "/internal/servers"}, nil, "it only registers the servers with locktest", ""},

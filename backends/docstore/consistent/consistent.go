@@ -1,6 +1,5 @@
 // Package consistent makes the reads of a docstore collection strongly consistent
-// where its driver does not by default. It is separate from package docstore so
-// that only DynamoDB users import the AWS SDK.
+// where its driver does not by default. Package docstore applies it by itself.
 package consistent
 
 import (
@@ -10,7 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 )
 
-// DynamoDB is a value for docstore.Config.BeforeRead, for collections of
+// DynamoDB is a value for ActionList.BeforeDo, for collections of
 // gocloud.dev/docstore/awsdynamodb/v2. It requests a strongly consistent read
 // whatever the collection's options. It fails for any other driver, so that it is
 // never silently ignored.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	vkit "cloud.google.com/go/firestore/apiv1"
-	awssdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	gocloud "gocloud.dev/docstore"
 	awsdynamodb "gocloud.dev/docstore/awsdynamodb/v2"
 	"gocloud.dev/docstore/gcpfirestore"
@@ -17,7 +16,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/lockproof/lockproof/backends/docstore"
-	"github.com/lockproof/lockproof/backends/docstore/consistent"
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/servers/container"
@@ -33,7 +31,7 @@ func openDocstoreMem(_ context.Context, o backend.Options) (backend.Instance, er
 		return nil, err
 	}
 	dial := func(ctx context.Context, _ string) (*backend.Connection, error) {
-		c := docstoreClient(docstore.Config{}, nil, func() (*gocloud.Collection, error) { return collection, nil })
+		c := docstoreClient(nil, func() (*gocloud.Collection, error) { return collection, nil })
 		c.close = func() {} // all clients share the collection
 		return c.connection(ctx)
 	}
@@ -42,9 +40,8 @@ func openDocstoreMem(_ context.Context, o backend.Options) (backend.Instance, er
 
 func dialDocstoreDynamoDB(_ context.Context, s *container.Server, via string, o backend.Options) (*client, error) {
 	db, closeIdle := s.DynamoDB(via)
-	c := docstoreClient(docstore.Config{BeforeRead: consistent.DynamoDB}, closeIdle, func() (*gocloud.Collection, error) {
-		// The lock does its own retries, because it must know which writes are in doubt.
-		return awsdynamodb.OpenCollection(awssdk.New(db.Options(), dynamodb.SendOnce), o.Namespace, docstore.DefaultKeyField, "", nil)
+	c := docstoreClient(closeIdle, func() (*gocloud.Collection, error) {
+		return awsdynamodb.OpenCollection(db, o.Namespace, docstore.DefaultKeyField, "", nil)
 	})
 	c.access = s.AWSCredentials()
 	c.create = func(ctx context.Context) error {
@@ -63,21 +60,21 @@ func dialFirestore(_ context.Context, s *container.Server, via string, o backend
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	return docstoreClient(docstore.Config{}, func() { _ = conn.Close() }, func() (*gocloud.Collection, error) {
+	return docstoreClient(func() { _ = conn.Close() }, func() (*gocloud.Collection, error) {
 		return gcpfirestore.OpenCollection(db, gcpfirestore.CollectionResourceID("lockproof", o.Namespace), docstore.DefaultKeyField, nil)
 	}), nil
 }
 
 // docstoreClient returns the client of a collection. closeSDK closes the client that the collection uses.
 // The collection is opened with the store, because its table may not exist before.
-func docstoreClient(config docstore.Config, closeSDK func(), open func() (*gocloud.Collection, error)) *client {
+func docstoreClient(closeSDK func(), open func() (*gocloud.Collection, error)) *client {
 	var collection *gocloud.Collection
 	return &client{
 		open: func(ctx context.Context) (_ lock.Store, err error) {
 			if collection, err = open(); err != nil {
 				return nil, err
 			}
-			return docstore.Open(ctx, collection, config)
+			return docstore.Open(ctx, collection, docstore.Config{})
 		},
 		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
 			return docstoreBaseline(ctx, collection, key)
