@@ -106,6 +106,9 @@ func (p *Process) Describe() string { return p.description }
 // Dir returns the directory of the server's data.
 func (p *Process) Dir() string { return p.dir.Path() }
 
+// DataDir is like Dir, but for a server that keeps its data in another, as Kubernetes does in etcd, it returns that one's.
+func (p *Process) DataDir() string { return cmp.Or(p.needs, p).Dir() }
+
 // CreateNamespace creates a table or a namespace, on servers whose clients do not create their own.
 func (p *Process) CreateNamespace(ctx context.Context, name string) error {
 	if p.create == nil {
