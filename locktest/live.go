@@ -61,7 +61,8 @@ func (c *config) runLiveSeeds(t *testing.T, subject subjects.Subject, base scena
 		for _, m := range misses {
 			unfired = append(unfired, m.Fault)
 		}
-		if more = n+1 < count || count == 0 && time.Since(start) < budget; !more {
+		more = n+1 < count || count == 0 && time.Since(start) < budget
+		if !more {
 			section.Misses = misses // until now, a later seed could have fired them
 		}
 		if !conclude(t, section) {

@@ -22,7 +22,7 @@ import (
 // relative to lock/, and the replacement is as in edits.
 var breakages = []struct{ name, faults, property, file, old, replacement string }{
 	{"observations-forgotten", "all", verdict.Progress,
-		"core_table.go", `before.revision == revision`, `$0 && !UNDONE`},
+		"core_table.go", `before.revision == now.revision`, `$0 && !UNDONE`},
 	{"canceled-context-frees-nothing", "all", random.APIContract,
 		"client.go", `if ctx.Err() == nil {`, `if ctx.Err() == nil || UNDONE {`},
 	{"election-frees-at-once", "all", random.APIContract,
