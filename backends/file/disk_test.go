@@ -113,7 +113,7 @@ func childHitsFileSizeLimit(dir string) error {
 	if err := syscall.Setrlimit(rlimitFileSize, &limit); err != nil {
 		return err
 	}
-	store, err := file.Open(dir, file.Config{AllowVolatile: true})
+	store, err := file.Open(dir, file.Config{AllowUnsafe: true})
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func TestDiskWithoutInodes(t *testing.T) {
 	if _, err := store.Put(ctx, "one", nil); !errors.Is(err, lock.ErrUnavailable) {
 		t.Fatal("want ErrUnavailable, got", err)
 	}
-	if _, err := file.Open(dir, file.Config{AllowVolatile: true}); !errors.Is(err, lock.ErrUnavailable) || !strings.Contains(err.Error(), "cannot be written") {
+	if _, err := file.Open(dir, file.Config{AllowUnsafe: true}); !errors.Is(err, lock.ErrUnavailable) || !strings.Contains(err.Error(), "cannot be written") {
 		t.Fatal("want ErrUnavailable, got", err)
 	}
 }
@@ -171,7 +171,7 @@ func TestDirectoryBecomesReadOnly(t *testing.T) {
 	if record, err := store.Get(t.Context(), "k"); err != nil || record.Revision != revision {
 		t.Error(record, err)
 	}
-	if _, err := file.Open(dir, file.Config{AllowVolatile: true}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "cannot be written") {
+	if _, err := file.Open(dir, file.Config{AllowUnsafe: true}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "cannot be written") {
 		t.Error("want ErrRefused, got", err)
 	}
 }

@@ -19,7 +19,7 @@ func ExampleOpen() {
 	}
 	defer os.RemoveAll(dir)
 	// A real service keeps its locks on a disk and can use the zero Config.
-	store, err := file.Open(dir, file.Config{AllowVolatile: true})
+	store, err := file.Open(dir, file.Config{AllowUnsafe: true})
 	if err != nil {
 		fmt.Println(err)
 		return

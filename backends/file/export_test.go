@@ -19,7 +19,7 @@ func ChildCrashes(dir, at string) error {
 	if err != nil {
 		return err
 	}
-	store, err := Open(dir, Config{AllowVolatile: true, NoWatch: true})
+	store, err := Open(dir, Config{AllowUnsafe: true, NoWatch: true})
 	if err != nil {
 		return err
 	}

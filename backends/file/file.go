@@ -27,8 +27,8 @@
 //
 // # Caveats
 //
-// Open rejects network and FUSE file systems, whose flock, rename and fsync cannot
-// be trusted. It also rejects in-memory file systems, which lose fencing tokens on
+// Unless AllowUnsafe is set, Open refuses network and FUSE file systems, whose flock,
+// rename and fsync cannot be trusted, and in-memory ones, which lose fencing tokens on
 // reboot. It cannot detect what underlies a container or overlay file system. In
 // production, use a directory on a persistent volume that no cleaner such as
 // systemd-tmpfiles visits.
@@ -74,6 +74,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"sync"
 	"time"
@@ -103,12 +104,12 @@ type Config struct {
 	// NoWatch makes Wait poll even if kernel notifications are available. It saves an
 	// inotify instance, of which Linux allows 128 per user by default.
 	NoWatch bool
-	// AllowNetwork permits a directory on a network or FUSE file system. None of this
-	// package's guarantees then hold, even on a single host.
-	AllowNetwork bool
-	// AllowVolatile permits a directory on an in-memory file system (tmpfs), which is
-	// enough for tests. A reboot then loses the locks and resets the fencing tokens.
-	AllowVolatile bool
+	// AllowUnsafe accepts a directory on an in-memory file system (tmpfs), where a reboot
+	// resets the fencing tokens, or on a network or FUSE file system, where none of this
+	// package's guarantees hold, even on a single host.
+	AllowUnsafe bool
+	// Logger receives the risks that AllowUnsafe accepts. The default is [slog.Default].
+	Logger *slog.Logger
 	// Existing makes Open refuse a directory that is not a store yet, and leave it unchanged.
 	Existing bool
 }

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 // open opens dir, even on tmpfs, and closes the Store after the test.
 func open(t testing.TB, dir string, config file.Config) *file.Store {
 	t.Helper()
-	config.AllowVolatile = true
+	config.AllowUnsafe = true
 	store, err := file.Open(dir, config)
 	if err != nil {
 		t.Fatal(err)
@@ -128,7 +128,7 @@ func TestRevisionsNeverRepeatAfterReopen(t *testing.T) {
 	dir, ctx := t.TempDir(), t.Context()
 	seen := make(map[lock.Revision]bool)
 	for round := range 5 {
-		store, err := file.Open(dir, file.Config{AllowVolatile: true})
+		store, err := file.Open(dir, file.Config{AllowUnsafe: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -175,7 +175,7 @@ func TestOpenRejectsInvalidDirectory(t *testing.T) {
 		{"not writable", "/proc/self", file.Config{}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.config.AllowVolatile = true
+			c.config.AllowUnsafe = true
 			store, err := file.Open(c.path, c.config)
 			if err == nil {
 				_ = store.Close()
@@ -191,7 +191,7 @@ func TestOpenRejectsInvalidDirectory(t *testing.T) {
 func closedStoreDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	store, err := file.Open(dir, file.Config{AllowVolatile: true})
+	store, err := file.Open(dir, file.Config{AllowUnsafe: true})
 	if err != nil {
 		t.Fatal(err)
 	}

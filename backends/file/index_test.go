@@ -54,7 +54,7 @@ func TestIndexSurvivesCrashAtEachStep(t *testing.T) {
 		if err := os.CopyFS(crashed, os.DirFS(dir)); err != nil {
 			return err
 		}
-		again, err := Open(crashed, Config{AllowVolatile: true, NoWatch: true})
+		again, err := Open(crashed, Config{AllowUnsafe: true, NoWatch: true})
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/policy"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -22,8 +23,8 @@ const openTimeout = 10 * time.Second
 // removes the temporary files and index entries of crashed writes.
 //
 // Open fails with [lock.ErrRefused] if the directory is missing, is not writable,
-// is neither empty nor a store, or is on an unsafe file system that config does not
-// allow; the error says how to fix it. It fails with [lock.ErrUnavailable] if
+// or is neither empty nor a store, and with [lock.ErrUnsafe] if it is not on a local
+// disk; the error says how to fix it. It fails with [lock.ErrUnavailable] if
 // another process holds the flock for 10 s.
 func Open(dir string, config Config) (*Store, error) {
 	s, err := open(dir, config)
@@ -107,15 +108,17 @@ func (s *Store) openStore() error {
 	return nil
 }
 
-// checkFileSystem rejects an unsafe file system unless c allows it.
+// checkFileSystem refuses an unsafe file system unless c allows it.
 func (c Config) checkFileSystem(kind fsKind, name string) error {
-	switch {
-	case kind == network && !c.AllowNetwork:
-		return fmt.Errorf("%w: it is on a network or FUSE file system (%s), where locks are not safe; use a directory on a local disk", lock.ErrRefused, name)
-	case kind == volatile && !c.AllowVolatile:
-		return fmt.Errorf("%w: it is in memory (%s), so a reboot would lose fencing tokens; use a directory on a disk, or set Config.AllowVolatile in tests", lock.ErrRefused, name)
+	var risks []string
+	switch kind {
+	case network:
+		risks = []string{"the directory is on a network or FUSE file system (" + name + "), whose flock and fsync cannot be trusted; use one on a local disk"}
+	case volatile:
+		risks = []string{"the directory is in memory (" + name + "), so a reboot loses the fencing tokens; use one on a disk"}
+	case local:
 	}
-	return nil
+	return policy.Check(context.Background(), "file", c.AllowUnsafe, c.Logger, risks)
 }
 
 // openLock opens the lock file. It creates the file only in a new store, which has

@@ -10,14 +10,17 @@ import (
 )
 
 // fileSystem returns the kind and name of dir's file system. It trusts the
-// MNT_LOCAL flag and does not detect in-memory file systems.
+// MNT_LOCAL flag, and takes a RAM disk for a disk.
 func fileSystem(dir *os.File) (fsKind, string, error) {
 	var stat unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &stat); err != nil {
 		return local, "", fmt.Errorf("fstatfs: %w", err)
 	}
-	if uint64(stat.Flags)&unix.MNT_LOCAL == 0 {
-		return network, unix.ByteSliceToString(stat.Fstypename[:]), nil
+	switch name := unix.ByteSliceToString(stat.Fstypename[:]); {
+	case uint64(stat.Flags)&unix.MNT_LOCAL == 0:
+		return network, name, nil
+	case name == "tmpfs":
+		return volatile, name, nil
 	}
 	return local, "", nil
 }

@@ -58,7 +58,7 @@ func runChild(job string) int {
 // childIncrements increments the counter the given number of times, or forever if
 // times is 0, and prints each acknowledged value.
 func childIncrements(dir string, times int) error {
-	store, err := file.Open(dir, file.Config{AllowVolatile: true, NoWatch: true})
+	store, err := file.Open(dir, file.Config{AllowUnsafe: true, NoWatch: true})
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 
 func openTest(t testing.TB, dir string) *Store {
 	t.Helper()
-	s, err := Open(dir, Config{AllowVolatile: true})
+	s, err := Open(dir, Config{AllowUnsafe: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,11 +169,11 @@ func TestWatcherOverflowWakesAll(t *testing.T) {
 }
 
 func TestNetworkFileSystemsAreRefused(t *testing.T) {
-	err := Config{AllowVolatile: true}.checkFileSystem(network, "NFS")
-	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "NFS") {
+	err := Config{}.checkFileSystem(network, "NFS")
+	if !errors.Is(err, lock.ErrUnsafe) || !strings.Contains(err.Error(), "NFS") {
 		t.Error(err)
 	}
-	if err := (Config{AllowNetwork: true}).checkFileSystem(network, "NFS"); err != nil {
+	if err := (Config{AllowUnsafe: true}).checkFileSystem(network, "NFS"); err != nil {
 		t.Error(err)
 	}
 }
@@ -214,8 +214,8 @@ func TestUnsafeFileSystemsAreDetected(t *testing.T) {
 	if kind, _, err := fileSystem(shm); err != nil || kind != volatile {
 		t.Skip("/dev/shm is not a tmpfs here", err)
 	}
-	if _, err := Open(memory, Config{}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "AllowVolatile") {
-		t.Error("want ErrRefused that names the setting, got", err)
+	if _, err := Open(memory, Config{}); !errors.Is(err, lock.ErrUnsafe) || !strings.Contains(err.Error(), "AllowUnsafe") {
+		t.Error("want ErrUnsafe that names the setting, got", err)
 	}
 }
 

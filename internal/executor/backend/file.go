@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -53,10 +54,13 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 	}, nil
 }
 
+// fileConfig accepts a directory in memory, because the data need not outlive the run.
+var fileConfig = file.Config{AllowUnsafe: true, Logger: slog.New(slog.DiscardHandler)}
+
 // attachFile implements Kind.Attach. It opens a store in s.Directory, which all clients of the run
 // share.
 func attachFile(_ context.Context, s subject.Server, _ Options) (_ lock.Store, hangUp func(), _ error) {
-	store, err := file.Open(s.Directory, file.Config{AllowVolatile: true})
+	store, err := file.Open(s.Directory, fileConfig)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -64,15 +68,13 @@ func attachFile(_ context.Context, s subject.Server, _ Options) (_ lock.Store, h
 }
 
 // connectFile opens a store in dir for the locks, and another in baselineDir for
-// Connection.Baseline. Each client opens its own stores, as a separate process would. The
-// directories may be on a file system in memory (AllowVolatile), because the data need not outlive
-// the run.
+// Connection.Baseline. Each client opens its own stores, as a separate process would.
 func connectFile(dir, baselineDir string) (*Connection, error) {
-	store, err := file.Open(dir, file.Config{AllowVolatile: true})
+	store, err := file.Open(dir, fileConfig)
 	if err != nil {
 		return nil, err
 	}
-	baseline, err := file.Open(baselineDir, file.Config{AllowVolatile: true})
+	baseline, err := file.Open(baselineDir, fileConfig)
 	if err != nil {
 		_ = store.Close()
 		return nil, err

@@ -177,7 +177,7 @@ var fileBackend = Backend{
 		if o.Namespace == "" {
 			return nil, nil, errors.New("no directory given; pass --namespace")
 		}
-		store, err := file.Open(o.Namespace, file.Config{Existing: o.Existing})
+		store, err := file.Open(o.Namespace, file.Config{Existing: o.Existing, AllowUnsafe: o.AllowUnsafe, Logger: o.Logger})
 		if err != nil {
 			return nil, nil, err
 		}
