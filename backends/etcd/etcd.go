@@ -21,6 +21,9 @@
 // full, or has more than 10,000 revisions and was never compacted. Until they are
 // compacted, deleted keys also slow down a Scan of their directory.
 //
+// A full cluster loses no write. Only --unsafe-no-fsync makes etcd do that, and a client
+// cannot see it, so Open refuses no cluster.
+//
 // Restoring a cluster from a backup rolls back holders and fencing tokens. Bumping
 // the revision, as etcd recommends (etcdutl snapshot restore --bump-revision),
 // keeps revisions from repeating but does not recover the locks.
@@ -53,7 +56,6 @@ import (
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/version"
-	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -106,7 +108,7 @@ func Open(ctx context.Context, client *clientv3.Client, config Config) (*Store, 
 	s := &Store{client: client, prefix: cmp.Or(config.Prefix, defaultPrefix)}
 	s.place = outcome.Place(fmt.Sprintf("etcd: prefix %q", s.prefix))
 	s.watch = watch.NewHub(watch.Config[entry]{Run: s.runWatch, MaxKeySessions: maxKeyWatches})
-	warn.Check(ctx, config.Logger, "etcd", s.warnings)
+	s.warn(ctx, cmp.Or(config.Logger, slog.Default()))
 	return s, nil
 }
 

@@ -3,8 +3,10 @@ package etcd
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -20,6 +22,22 @@ const (
 	remedyCompact = "start etcd with --auto-compaction-retention=1h"
 	remedyFull    = "run etcdctl compact, defrag and alarm disarm, and " + remedyCompact
 )
+
+// warnTimeout limits how long the search for warnings can delay Open.
+const warnTimeout = 2 * time.Second
+
+// warn logs the warnings. They are advice, on which safety does not depend, so it leaves out what the
+// cluster does not tell in time, and asks nothing if the logger would discard them.
+func (s *Store) warn(ctx context.Context, logger *slog.Logger) {
+	if !logger.Enabled(ctx, slog.LevelWarn) {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, warnTimeout)
+	defer cancel()
+	for _, warning := range s.warnings(limited) {
+		logger.WarnContext(ctx, "etcd: "+warning)
+	}
+}
 
 // warnings reports a cluster that is full or will fill up.
 func (s *Store) warnings(ctx context.Context) []string {
