@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -71,13 +72,13 @@ func (d collectionInfo) checkSchema() error {
 	return nil
 }
 
-// checkDurable returns an error if the collection removes documents by itself.
-func (d collectionInfo) checkDurable() error {
+// risks returns the ways in which the collection removes documents by itself.
+func (d collectionInfo) risks() []string {
 	switch {
 	case d.Options.Capped:
-		return fmt.Errorf("%w: it is capped, so it would lose holders and fencing tokens; %s", lock.ErrRefused, remedyCreate)
+		return []string{"the collection is capped, so it loses holders and fencing tokens; " + remedyCreate}
 	case d.Options.ExpireAfterSeconds != nil:
-		return fmt.Errorf("%w: its documents expire, so it would lose holders and fencing tokens; %s", lock.ErrRefused, remedyCreate)
+		return []string{"the collection's documents expire, so it loses holders and fencing tokens; " + remedyCreate}
 	}
 	return nil
 }
@@ -97,41 +98,48 @@ func (i indexInfo) checkSchema() error {
 	return nil
 }
 
-func (i indexInfo) checkDurable() error {
-	if i.ExpireAfterSeconds != nil {
-		return fmt.Errorf("%w: its TTL index %q makes documents expire, so it would lose holders and fencing tokens; drop it, or %s", lock.ErrRefused, i.Name, remedyCreate)
+// check verifies that the collection exists and is suitable, and returns the ways in which it can lose
+// records. A part of the check that is not permitted is logged, and the others are still made.
+func (s *Store) check(ctx context.Context, server serverInfo, logger *slog.Logger) ([]string, error) {
+	parts := []func(context.Context) ([]string, error){s.checkOptions, s.checkIndexes}
+	switch {
+	case server.sharded():
+		parts = append(parts, func(ctx context.Context) ([]string, error) { return nil, s.checkShardKey(ctx) })
+	case server.SetName != "":
+		parts = append(parts, s.checkJournal)
 	}
-	return nil
+	var risks []string
+	for _, part := range parts {
+		found, err := part(ctx)
+		if hasCode(err, codeUnauthorized) {
+			logger.WarnContext(ctx, fmt.Sprintf("mongodb: collection %q: %v", s.name(), err))
+		} else if err != nil {
+			return nil, err
+		}
+		risks = append(risks, found...)
+	}
+	return risks, nil
 }
 
-// check verifies that the collection exists and is suitable.
-func (s *Store) check(ctx context.Context, server serverInfo, allowUnsafe bool) error {
+func (s *Store) checkOptions(ctx context.Context) (risks []string, _ error) {
 	collection, err := s.describe(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := collection.checkSchema(); err != nil {
-		return err
-	}
-	if err := collection.checkDurable(); err != nil && !allowUnsafe {
-		return err
-	}
+	return collection.risks(), collection.checkSchema()
+}
+
+func (s *Store) checkIndexes(ctx context.Context) (risks []string, _ error) {
 	indexes, err := inspect[indexInfo](ctx, s.collection.Database(), bson.D{{Key: "listIndexes", Value: s.collection.Name()}})
-	if err != nil {
-		return err
-	}
 	for _, i := range indexes {
 		if err := i.checkSchema(); err != nil {
-			return err
+			return nil, err
 		}
-		if err := i.checkDurable(); err != nil && !allowUnsafe {
-			return err
+		if i.ExpireAfterSeconds != nil {
+			risks = append(risks, fmt.Sprintf("the TTL index %q makes documents expire, which loses holders and fencing tokens; drop it, or %s", i.Name, remedyCreate))
 		}
 	}
-	if server.sharded() {
-		return s.checkShardKey(ctx)
-	}
-	return nil
+	return risks, err
 }
 
 // describe returns the collection's description. Some servers ignore the filter.
@@ -190,16 +198,20 @@ func validateShardKey(collection bson.Raw) error {
 	return nil
 }
 
-// warnings reports a replica set whose reads may return writes that a crash loses.
-func (s *Store) warnings(ctx context.Context) []string {
+// checkJournal looks for a replica set whose reads may return writes that a crash loses. Neither the
+// role readWrite nor some managed services let it see that, which is too common to be logged.
+func (s *Store) checkJournal(ctx context.Context) (risks []string, _ error) {
 	resp, err := call(ctx, s.collection.Database().Client().Database("admin"), bson.D{{Key: "replSetGetConfig", Value: 1}})
+	if hasCode(err, codeUnauthorized, codeCommandNotFound, codeNotSupported, codeDocumentDBUnsupported, codeAtlasDenied) {
+		return nil, nil
+	}
 	if err != nil {
-		return nil
+		return nil, fmt.Errorf("replSetGetConfig: %w", err)
 	}
 	if journaled, ok := resp.Lookup("config", "writeConcernMajorityJournalDefault").BooleanOK(); !ok || journaled {
-		return nil
+		return nil, nil
 	}
-	return []string{"writeConcernMajorityJournalDefault is false, so a waiter can read a grant that a crash then loses; set it to true with rs.reconfig"}
+	return []string{"writeConcernMajorityJournalDefault is false, so a waiter can read a grant that a crash then loses; set it to true with rs.reconfig"}, nil
 }
 
 // hasChangeStreams tries to open a change stream. Missing support or permission is
@@ -229,8 +241,8 @@ type CollectionConfig struct {
 }
 
 // CreateCollection creates a lock collection. An existing collection is left
-// unchanged: CreateCollection succeeds if [Open] would accept it, and fails with
-// [lock.ErrRefused] otherwise.
+// unchanged: CreateCollection succeeds if its options and indexes let it hold locks, and
+// fails with [lock.ErrRefused] otherwise. Whether it can lose them is checked by [Open], not here.
 func CreateCollection(ctx context.Context, database *mongo.Database, config CollectionConfig) error {
 	if database == nil || config.Name == "" {
 		return fmt.Errorf("mongodb: %w: CollectionConfig.Name is empty, or the database is nil", lock.ErrRefused)
@@ -262,11 +274,11 @@ func (s *Store) createCollection(ctx context.Context, config CollectionConfig) e
 	case err != nil:
 		return err
 	}
-	server, err := s.hello(ctx)
-	if err != nil {
+	if _, err := s.checkOptions(ctx); err != nil {
 		return err
 	}
-	return s.check(ctx, server, false)
+	_, err = s.checkIndexes(ctx)
+	return err
 }
 
 // validator returns the JSON schema of the documents that encode produces.

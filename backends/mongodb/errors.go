@@ -36,6 +36,12 @@ const (
 	codeNoChangeStreams      = 40573
 )
 
+// The codes with which managed services reject a command that they do not offer.
+const (
+	codeDocumentDBUnsupported = 303
+	codeAtlasDenied           = 8000
+)
+
 // call sends one command to the primary without retries and classifies its error.
 // It ignores any session in ctx.
 func (s *Store) call(ctx context.Context, command bson.D) (bson.Raw, error) {

@@ -27,12 +27,14 @@
 //
 // # Caveats
 //
-// Open rejects a capped collection or one with a TTL index, which lose holders and
-// fencing tokens, and one with a collation, which treats different names as equal.
-// Restoring a backup or forcing a member to become primary rolls locks back. A
-// replica set with writeConcernMajorityJournalDefault disabled keeps acknowledged
-// writes, but a read may return an unacknowledged write that a crash then loses;
-// Open warns about that if it may read the replica set's configuration.
+// Open refuses a collection with a collation, which treats different names as equal.
+// Unless AllowUnsafe is set, it also refuses a capped collection or one with a TTL index,
+// which lose holders and fencing tokens, and a replica set with
+// writeConcernMajorityJournalDefault disabled. That keeps acknowledged writes, but a read may
+// return an unacknowledged one that a crash then loses. MongoDB's defaults are safe, so Open
+// goes on if it has no permission for one of these checks. The last needs the role clusterMonitor.
+//
+// Restoring a backup or forcing a member to become primary rolls locks back.
 //
 // In production, grant the role readWrite, and give the Store a client of its own if
 // the program can use up the connection pool, because renewals wait for it.
@@ -69,8 +71,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/policy"
 	"github.com/lockproof/lockproof/backends/internal/version"
-	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -88,14 +90,14 @@ type Config struct {
 	// NoWatch disables change streams. By default Open checks whether the server
 	// supports them.
 	NoWatch bool
-	// AllowUnsafe permits capped collections and TTL indexes. Only models of
-	// published locks that rely on them need it.
+	// AllowUnsafe accepts a collection or replica set that can lose records. A lock can
+	// then have two holders.
 	AllowUnsafe bool
 	// Unchecked makes Open skip its check of the collection and the replica set,
 	// which calls listCollections, listIndexes and replSetGetConfig.
 	Unchecked bool
-	// Logger receives Open's warnings about the replica set's journaling, or a
-	// collection that it may not check. The default is [slog.Default].
+	// Logger receives the risks that AllowUnsafe accepts, and what Open may not check
+	// of the collection. The default is [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -109,8 +111,9 @@ type Store struct {
 }
 
 // Open returns a Store on an existing collection. It fails with [lock.ErrRefused]
-// if the collection is missing or unsuitable; the error says how to fix it. Other
-// errors come from the requests, which ctx limits. Close the Store when done.
+// if the collection is missing or unsuitable, and with [lock.ErrUnsafe] if it can lose
+// records; the error says how to fix it. Other errors come from the requests, which ctx
+// limits. Close the Store when done.
 //
 // The Store uses the client's settings except for read and write concerns, read
 // preference and retries (see the failure model in the package documentation).
@@ -135,14 +138,12 @@ func (s *Store) open(ctx context.Context, config Config) error {
 	}
 	s.readLevel = server.readLevel()
 	if !config.Unchecked {
-		err := s.check(ctx, server, config.AllowUnsafe)
-		if hasCode(err, codeUnauthorized) {
-			warn.Log(ctx, config.Logger, "mongodb", fmt.Sprintf("collection %q: %v", s.name(), err))
-		} else if err != nil {
+		risks, err := s.check(ctx, server, cmp.Or(config.Logger, slog.Default()))
+		if err != nil {
 			return err
 		}
-		if server.SetName != "" {
-			warn.Check(ctx, config.Logger, "mongodb", s.warnings)
+		if err := policy.Check(ctx, "mongodb", config.AllowUnsafe, config.Logger, risks); err != nil {
+			return err
 		}
 	}
 	if config.NoWatch {

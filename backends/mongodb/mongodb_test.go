@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/lockproof/lockproof/backends/internal/policy"
 	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -67,7 +68,7 @@ func TestCollectionInfoChecks(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkRefusal(t, c.name, d.checkSchema(), c.unfit)
-		checkRefusal(t, c.name, d.checkDurable(), c.forgets)
+		checkRefusal(t, c.name, policy.Check(t.Context(), "mongodb", false, nil, d.risks()), c.forgets)
 	}
 }
 

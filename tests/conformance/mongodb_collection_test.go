@@ -43,14 +43,7 @@ func addIndex(t *testing.T, collection *mongo.Collection, field string, o *optio
 func TestMongoDBOpenRefusesTTLIndex(t *testing.T) {
 	collection := freshCollection(t, connectMongoDB(t, ""))
 	addIndex(t, collection, "at", options.Index().SetExpireAfterSeconds(60).SetName("ttl"))
-	_, err := mongodb.Open(t.Context(), collection, mongodb.Config{})
-	again := mongodb.CreateCollection(t.Context(), collection.Database(), mongodb.CollectionConfig{Name: collection.Name()})
-	for _, err := range []error{err, again} {
-		if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), `"ttl"`) {
-			t.Errorf("want a refusal that names the index, got %v", err)
-		}
-	}
-	openMongoDB(t, collection, mongodb.Config{AllowUnsafe: true})
+	wantRisks(t, openingMongoDB(t, collection), `TTL index "ttl"`)
 }
 
 func TestMongoDBOpenRefusesUniqueIndex(t *testing.T) {

@@ -43,7 +43,7 @@ func openMongoDB(ctx context.Context, o Options) (lock.Store, func(), error) {
 	}
 	database := client.Database(name)
 	store, err := openOrCreate(o, func() (*mongodb.Store, error) {
-		return mongodb.Open(ctx, database.Collection(collection), mongodb.Config{Logger: o.Logger})
+		return mongodb.Open(ctx, database.Collection(collection), mongodb.Config{AllowUnsafe: o.AllowUnsafe, Logger: o.Logger})
 	}, func() error {
 		return mongodb.CreateCollection(ctx, database, mongodb.CollectionConfig{Name: collection})
 	})

@@ -33,7 +33,7 @@ func dialMongoDB(_ context.Context, s *container.Server, via string, o backend.O
 		},
 		drop: func(ctx context.Context) error { return dropMongoDB(ctx, c, o) },
 		open: func(ctx context.Context) (lock.Store, error) {
-			return mongodb.Open(ctx, database.Collection(o.Namespace), mongodb.Config{Logger: setup.NoWarnings})
+			return mongodb.Open(ctx, database.Collection(o.Namespace), mongodb.Config{AllowUnsafe: true, Logger: setup.NoWarnings})
 		},
 		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
 			return mongodbBaseline(ctx, database.Collection(setup.BaselineNamespace(o)), key)
