@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The program owns the client.
+// The program owns the client. The server runs with --appendonly yes --appendfsync always.
 func ExampleOpen() {
 	ctx := context.Background()
 	client := goredis.NewClient(&goredis.Options{Addr: os.Getenv("REDIS_ADDR"), ContextTimeoutEnabled: true})

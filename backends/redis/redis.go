@@ -25,30 +25,29 @@
 // Every write PUBLISHes its key, and all waits of a Store share one subscription.
 // Publishing needs no access to the key, so the wait then reads the record.
 //
-// # Caveats
+// # Durability
 //
 // Redis can lose acknowledged writes, and with them the current holder and the last
-// fencing token. That can lead to two holders and repeated tokens, as with any lock
-// on Redis. If that is unacceptable, use another store, or have the resource reject
-// tokens that go backward (it cannot detect a repeated token).
+// fencing token. That leads to two holders and repeated tokens. So Open accepts only
+// servers that show it all of these settings:
 //
-//   - Replication is asynchronous ("Redis replication": "Redis uses asynchronous
-//     replication by default"), so any failover, whether by Sentinel, by a cluster
-//     or manual, can lose the latest writes. WAIT does not help, because a replica
-//     without the write may be promoted ("WAIT does not make Redis a strongly
-//     consistent store"). This package does not use it.
-//   - A partitioned master accepts writes until it learns of its successor, and all
-//     of them are lost. min-replicas-to-write and min-replicas-max-lag limit that
-//     window.
-//   - A restart loses what was not on disk: everything without persistence, minutes with
-//     snapshots, up to two seconds with appendonly yes and appendfsync everysec, nothing
-//     with appendfsync always. A master that restarts empty also empties its replicas.
-//   - With an allkeys-* maxmemory-policy, a full server evicts locks. Open rejects
-//     such a server.
+//   - appendonly yes, appendfsync always and no-appendfsync-on-rewrite no. Otherwise a
+//     crash loses what was not on disk: minutes with the default snapshots, and up to
+//     two seconds with appendfsync everysec.
+//   - No replicas, and no Sentinel. Replication is asynchronous, so any failover can
+//     lose the latest writes, and all that a partitioned master has accepted. WAIT does
+//     not help, because a replica without the write may be promoted ("WAIT does not make
+//     Redis a strongly consistent store").
+//   - A maxmemory-policy other than allkeys-*, with which a full server evicts locks.
 //
-// In production, set appendonly yes and appendfsync always; Open warns if it sees
-// other values, or replicas. Give the Store a client of its own if the program's
-// blocking commands can use up the connection pool, because renewals wait for it.
+// Open cannot see later changes, or a replica that is down, except in a cluster.
+//
+// Where a lock only saves work, set Config.AllowUnsafe. min-replicas-to-write and
+// min-replicas-max-lag then limit what a partitioned master loses. A resource can reject
+// a token that goes backward, but cannot detect one that is repeated.
+//
+// Give the Store a client of its own if the program's blocking commands can use up the
+// connection pool, because renewals wait for it.
 //
 // # Failure model
 //
@@ -72,6 +71,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/policy"
 	"github.com/lockproof/lockproof/backends/internal/version"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
@@ -99,11 +99,13 @@ type Config struct {
 	// Prefix begins the name of every hash. Stores with different prefixes have
 	// different locks. The default is DefaultPrefix.
 	Prefix string
-	// Unchecked makes Open skip its check of the server's settings, which calls INFO
-	// and CONFIG GET.
+	// AllowUnsafe accepts servers that can lose acknowledged writes, or that do not show
+	// their settings. A crash or a failover can then give a lock to two holders.
+	AllowUnsafe bool
+	// Unchecked makes Open send no request. It then cannot see the server's settings, so
+	// AllowUnsafe must be set too.
 	Unchecked bool
-	// Logger receives Open's warnings about a server that may lose writes.
-	// The default is [slog.Default].
+	// Logger receives the risks that AllowUnsafe accepts. The default is [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -118,14 +120,19 @@ type Store struct {
 
 // Open returns a Store. The client must be a *redis.Client, including a Sentinel
 // failover client, or a *redis.ClusterClient. Open fails with [lock.ErrRefused] for
-// any other client, or if the server's policy may evict locks; the error says how
-// to fix it. Other errors come from the request, which ctx limits. Close the Store
-// when done.
+// any other client, and with [lock.ErrUnsafe] if a server can lose writes (see the
+// package documentation); the error says how to fix it. To find out, it sends INFO and
+// CONFIG GET to every master, and CLUSTER NODES in a cluster. Other errors come from
+// those requests, which ctx limits. Close the Store when done.
 func Open(ctx context.Context, client redis.UniversalClient, config Config) (*Store, error) {
 	s := &Store{client: client, prefix: cmp.Or(config.Prefix, DefaultPrefix)}
 	database, err := databaseOf(client)
-	if err == nil && !config.Unchecked {
-		err = s.check(ctx, config.Logger)
+	var risks []string
+	if err == nil {
+		risks, err = s.risks(ctx, config.Unchecked)
+	}
+	if err == nil {
+		err = policy.Check(ctx, "redis", config.AllowUnsafe, config.Logger, risks)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)
@@ -153,6 +160,17 @@ func databaseOf(client redis.UniversalClient) (int, error) {
 		return 0, fmt.Errorf("%w: a Ring moves held locks to another server when one stops responding; use a *redis.Client or *redis.ClusterClient", lock.ErrRefused)
 	}
 	return 0, fmt.Errorf("%w: the client is %T (%v), not a *redis.Client or *redis.ClusterClient", lock.ErrRefused, client, client)
+}
+
+// forEachMaster calls f concurrently for every master, and returns one of the errors.
+func (s *Store) forEachMaster(ctx context.Context, f func(context.Context, *redis.Client) error) (err error) {
+	switch client := s.client.(type) {
+	case *redis.ClusterClient:
+		err = client.ForEachMaster(ctx, f)
+	case *redis.Client:
+		err = f(ctx, client)
+	}
+	return err
 }
 
 // Close ends all waits and stops the subscription, if any. It does not wait for a server

@@ -117,7 +117,7 @@ func (s *Store) list(ctx context.Context, prefix string) ([]string, error) {
 func (s *Store) listHashes(ctx context.Context, prefix string) (map[string]bool, error) {
 	var mu sync.Mutex
 	found := make(map[string]bool)
-	node := func(ctx context.Context, master *redis.Client) error {
+	err := s.forEachMaster(ctx, func(ctx context.Context, master *redis.Client) error {
 		names := master.ScanType(ctx, 0, globEscaper.Replace(s.prefix+prefix)+"*", scanCount, "hash").Iterator()
 		for name := range names.Vals(ctx) {
 			mu.Lock()
@@ -125,14 +125,7 @@ func (s *Store) listHashes(ctx context.Context, prefix string) (map[string]bool,
 			mu.Unlock()
 		}
 		return names.Err()
-	}
-	var err error
-	switch client := s.client.(type) {
-	case *redis.ClusterClient:
-		err = client.ForEachMaster(ctx, node)
-	case *redis.Client:
-		err = node(ctx, client)
-	}
+	})
 	return found, err
 }
 

@@ -93,7 +93,7 @@ func TestRedisServerErrorsAreClassified(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := client.Do(t.Context(), "acl", "setuser", "reader", "on", "nopass", "~*", "+@read", "+info").Err(); err != nil {
+	if err := client.Do(t.Context(), "acl", "setuser", "reader", "on", "nopass", "~*", "+@read", "+info", "+config|get").Err(); err != nil {
 		t.Fatal(err)
 	}
 	reader := goredis.NewClient(&goredis.Options{Addr: srv.Address(), Username: "reader", Password: "x"})

@@ -2,8 +2,6 @@ package conformance_test
 
 import (
 	"errors"
-	"log/slog"
-	"net"
 	"strings"
 	"testing"
 
@@ -14,11 +12,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
-
-// openingRedis returns a function for storetest.WantWarnings.
-func openingRedis(t *testing.T, client *goredis.Client) func(*slog.Logger) {
-	return func(l *slog.Logger) { openRedis(t, client, redis.Config{Logger: l}) }
-}
 
 // connectRedisWith returns a client whose options were changed by edit.
 func connectRedisWith(t *testing.T, srv *container.Server, edit func(*goredis.Options)) *goredis.Client {
@@ -32,39 +25,12 @@ func connectRedisWith(t *testing.T, srv *container.Server, edit func(*goredis.Op
 	return client
 }
 
-func TestRedisOpenWarnsOfLossyPersistence(t *testing.T) {
-	srv := startRedis(t, "--appendfsync", "always")
-	client := connectToRedis(t, srv, "")
-	storetest.WantWarnings(t, openingRedis(t, client))
-	storetest.Must(t, client.ConfigSet(t.Context(), "appendfsync", "everysec").Err())
-	storetest.WantWarnings(t, openingRedis(t, client), "appendfsync is everysec")
-	storetest.WantWarnings(t, openingRedis(t, connectRedisWith(t, srv, func(o *goredis.Options) { o.Protocol = 2 })), "appendfsync is everysec")
-	storetest.Must(t, client.ConfigSet(t.Context(), "appendonly", "no").Err())
-	storetest.WantWarnings(t, openingRedis(t, client), "set appendonly yes")
-}
-
-func TestRedisOpenWarnsOfReplicas(t *testing.T) {
-	srv := startRedis(t, "--appendfsync", "always")
-	client := connectToRedis(t, srv, "")
-	host, port, err := net.SplitHostPort(srv.Address())
-	storetest.Must(t, err)
-	startRedis(t, "--replicaof", host, port)
-	storetest.Eventually(t, "a replica", func() bool {
-		return strings.Contains(client.Info(t.Context(), "replication").Val(), "connected_slaves:1")
-	})
-	storetest.WantWarnings(t, openingRedis(t, client), "failover")
-}
-
-// The user has only the documented permissions, first without INFO.
+// The user has only the documented permissions.
 func TestRedisOpenWithMinimalPermissions(t *testing.T) {
 	srv := startRedis(t)
-	admin := connectToRedis(t, srv, "")
-	const rules = "on >secret ~lockproof:* &lockproof:* +eval +evalsha +hget +hmget +hset +exists +persist +del +hdel +hgetall +publish +subscribe +ping +scan +hscan"
-	storetest.Must(t, admin.ACLSetUser(t.Context(), "locks", strings.Fields(rules)...).Err())
+	const rules = "on >secret ~lockproof:* &lockproof:* +eval +evalsha +hget +hmget +hset +exists +persist +del +hdel +hgetall +publish +subscribe +ping +info +config|get +scan +hscan"
+	storetest.Must(t, connectToRedis(t, srv, "").ACLSetUser(t.Context(), "locks", strings.Fields(rules)...).Err())
 	client := connectRedisWith(t, srv, func(o *goredis.Options) { o.Username, o.Password = "locks", "secret" })
-	storetest.WantWarnings(t, openingRedis(t, client), "allow INFO")
-	storetest.Must(t, admin.ACLSetUser(t.Context(), "locks", "+info").Err())
-	storetest.WantWarnings(t, openingRedis(t, client)) // appendfsync cannot be read
 	storetest.Contract(t, openRedis(t, client, redis.Config{}), nil)
 }
 
@@ -77,7 +43,7 @@ func TestRedisLockWithPermissionForOneKey(t *testing.T) {
 }
 
 func TestRedisLockSurvivesMaintenance(t *testing.T) {
-	srv := startRedis(t, "--appendfsync", "always", "--maxmemory-policy", "volatile-lru")
+	srv := startRedis(t, "--maxmemory-policy", "volatile-lru")
 	admin := connectToRedis(t, srv, "")
 	a, b := openRedis(t, connectToRedis(t, srv, ""), redis.Config{}), openRedis(t, connectToRedis(t, srv, ""), redis.Config{})
 	survives := func(name string, event func(t *testing.T)) {
@@ -101,7 +67,7 @@ func TestRedisLockSurvivesMaintenance(t *testing.T) {
 	})
 }
 
-// This is the danger that Open warns of. The first holder finds out when it renews.
+// This is the danger that AllowUnsafe accepts. The first holder finds out when it renews.
 func TestRedisDataLossRepeatsToken(t *testing.T) {
 	srv := startRedis(t, "--appendonly", "no")
 	admin := connectToRedis(t, srv, "")
@@ -110,7 +76,7 @@ func TestRedisDataLossRepeatsToken(t *testing.T) {
 		"restart":  func() error { return errors.Join(srv.Local().Shutdown(), srv.Local().Start(t.Context())) },
 	} {
 		acquire := func(owner string) *lock.Lease {
-			store := openRedis(t, connectToRedis(t, srv, ""), redis.Config{})
+			store := openRedis(t, connectToRedis(t, srv, ""), redis.Config{AllowUnsafe: true})
 			lease, err := storetest.Client(t, store, owner, lock.Config{TTL: 10 * storetest.Timeout}).Acquire(t.Context(), name)
 			storetest.Must(t, err)
 			return lease

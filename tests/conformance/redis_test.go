@@ -151,12 +151,3 @@ func TestRedisOpenRefusesUnsupportedClients(t *testing.T) {
 		}
 	}
 }
-
-func TestRedisOpenRefusesEvictionPolicy(t *testing.T) {
-	srv := startRedis(t, "--maxmemory-policy", "allkeys-lru")
-	client := connectToRedis(t, srv, "")
-	if _, err := redis.Open(t.Context(), client, redis.Config{}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "allkeys-lru") {
-		t.Error(err)
-	}
-	storetest.Create(t, openRedis(t, client, redis.Config{Unchecked: true}), "k")
-}

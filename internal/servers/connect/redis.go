@@ -30,7 +30,7 @@ func openRedis(ctx context.Context, o Options) (lock.Store, func(), error) {
 	if e.Server == "" {
 		return nil, nil, errNoServer("Redis", RedisVariable)
 	}
-	config := redis.Config{Logger: o.Logger} // the default prefix is the backend's, so that library users see the same locks
+	config := redis.Config{AllowUnsafe: o.AllowUnsafe, Logger: o.Logger} // the default prefix is the backend's, so that library users see the same locks
 	if o.Namespace != "" {
 		config.Prefix = o.Namespace + ":"
 	}

@@ -18,7 +18,7 @@ import (
 var Redis = Kind{Name: "redis", Variable: RedisVariable, locate: redisProgram, prepare: prepareRedis}
 
 // prepareRedis returns the redis-server or valkey-server in PATH.
-// It has an append-only file, synced every second.
+// It syncs every write, so that a program that refuses an unsafe server can be tested unchanged.
 func prepareRedis(ctx context.Context, program string, dir *tempdir.Dir) (*Process, error) {
 	version, err := runClient(ctx, program, "--version")
 	if err != nil {
@@ -28,7 +28,7 @@ func prepareRedis(ctx context.Context, program string, dir *tempdir.Dir) (*Proce
 		name: "Redis", quit: syscall.SIGTERM, now: redisTime,
 		command: func(port int) (*exec.Cmd, error) {
 			args := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir.Path(),
-				"--appendonly", "yes", "--save", "", "--daemonize", "no"}
+				"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--daemonize", "no"}
 			return exec.Command(program, append(args, redisGuards(version)...)...), nil
 		},
 		ping: func(ctx context.Context, address string, c *childProcess) (string, error) {

@@ -24,7 +24,7 @@ func dialRedis(_ context.Context, s *container.Server, via string, o backend.Opt
 		access: subject.Credentials{User: c.Options().Username, Password: c.Options().Password, TLS: c.Options().TLSConfig},
 		drop:   func(ctx context.Context) error { return dropRedis(ctx, c, o) },
 		open: func(ctx context.Context) (lock.Store, error) {
-			return redis.Open(ctx, c, redis.Config{Prefix: o.Namespace + ":", Logger: setup.NoWarnings})
+			return redis.Open(ctx, c, redis.Config{Prefix: o.Namespace + ":", AllowUnsafe: true, Logger: setup.NoWarnings})
 		},
 		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
 			return redisBaseline(ctx, c, setup.BaselineNamespace(o)+":"+key)
