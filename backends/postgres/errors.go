@@ -18,6 +18,7 @@ import (
 const (
 	codeSerialization = "40001"
 	codeDeadlock      = "40P01"
+	codeNoPermission  = "42501"
 )
 
 // unavailableCodes mean that the statement was rolled back and a retry may succeed.
@@ -55,7 +56,7 @@ func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) 
 	}
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	conn, err := s.acquire(ctx)
+	conn, release, err := s.acquire(ctx)
 	if err != nil {
 		if class := errorClass(err); class != nil {
 			return outcome.Classify(ctx, err, true, class)
@@ -68,9 +69,9 @@ func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) 
 	go func() {
 		defer abort()
 		for try := 1; ; try++ {
-			err := conn.QueryRow(running, sql, append([]any{s.mode}, args...)...).Scan(into...)
+			err := scanRow(running, conn, sql, s.withMode(conn, args), into)
 			if try == maxAttempts || !hasCode(err, codeSerialization, codeDeadlock) || ctx.Err() != nil {
-				conn.Release()
+				release()
 				done <- err
 				return
 			}

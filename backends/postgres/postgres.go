@@ -14,32 +14,34 @@
 // rolled back with the rest of the data.
 //
 // Every write sends a NOTIFY, and all waits of a Store share one connection that
-// LISTENs. Any role may send a notification, so it carries only the key, and the
-// wait reads the row.
+// LISTENs. Any role may send and receive notifications. So one carries neither key
+// nor value, but only the random first part of the old revision, and the wait reads the row.
 //
 // The NOTIFY is part of the write's statement, although the server commits such
 // transactions one at a time. Sent separately, it would be lost if the client died.
 //
-// # Caveats
+// # Durability
 //
 // A lock is only as safe as acknowledged writes are durable. Losing one loses the
-// current holder and the last fencing token, which can lead to two holders and
-// repeated tokens.
+// current holder and the last fencing token, which leads to two holders and
+// repeated tokens. A single server with default settings loses none. Open refuses:
 //
-//   - A single server with default settings loses no writes. With
-//     synchronous_commit = off it flushes up to three times wal_writer_delay after
-//     acknowledging (PostgreSQL manual, "Asynchronous Commit"); with fsync = off it
-//     may lose everything; and an unlogged table is truncated after a crash. Open
-//     rejects all three.
-//   - Replication is asynchronous unless synchronous_standby_names is set and
-//     synchronous_commit is on or remote_apply. Otherwise any failover can lose the
-//     latest writes, so use synchronous replication if a standby can be promoted.
-//     Open warns if it sees a standby and no synchronous replication.
-//   - Even then, canceling or terminating a session that is waiting for the standby
-//     makes the server report success early, with a warning (syncrep.c,
-//     SyncRepWaitForLSN).
-//   - A former primary that keeps running accepts writes from the clients that can
-//     still reach it. The failover mechanism must fence it first.
+//   - synchronous_commit = off, with which the server flushes up to three times
+//     wal_writer_delay after acknowledging (PostgreSQL manual, "Asynchronous Commit");
+//   - fsync = off, with which it may lose everything;
+//   - an unlogged table or partition, which is truncated after a crash;
+//   - a standby that synchronous_standby_names does not include, and, if that setting is
+//     empty, a physical replication slot that is not in use. Logical subscribers,
+//     pg_basebackup, pg_receivewal and Barman do not count, because they cannot be promoted.
+//
+// If synchronous_standby_names is set, writes, conflicts, Get, Scan and Wait return only
+// what the standby has flushed, even if synchronous_commit is local or remote_write. For
+// that, each read adds an empty message with the prefix "lockproof" to the log
+// (pg_logical_emit_message). While the standby is down, reads hang as writes do.
+//
+// The rest is up to the failover mechanism. It must promote only a standby that has all
+// acknowledged writes, and first fence the former primary, which otherwise accepts writes
+// from the clients that can still reach it.
 //
 // In production, grant SELECT, INSERT, UPDATE and DELETE on the table, and allow for
 // the Store's own connections (see [Open]) in max_connections.
@@ -49,23 +51,23 @@
 // A write is retried only if the server rolled it back with a serialization failure
 // (40001) or a deadlock (40P01). The definite errors are failures to get a
 // connection and a short list of codes that imply a rollback. Everything else is
-// indefinite, including a broken connection, a canceled statement and any FATAL
-// error, all of which may follow the commit.
+// indefinite, including a broken connection, a canceled statement or wait for a
+// standby, and any FATAL error, all of which may follow the commit.
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/policy"
 	"github.com/lockproof/lockproof/backends/internal/version"
-	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -89,10 +91,10 @@ type Config struct {
 	// NoWatch disables LISTEN, so locks poll. It is implied behind a pooler such as
 	// PgBouncer. The Store's writes still notify other clients.
 	NoWatch bool
-	// AllowUnsafe permits a table or server that may lose acknowledged writes. Use it
-	// only in tests.
+	// AllowUnsafe accepts a table or server that can lose acknowledged writes. A crash or
+	// the promotion of a standby can then give a lock to two holders.
 	AllowUnsafe bool
-	// Logger receives Open's warnings about asynchronous standbys.
+	// Logger receives the risks that AllowUnsafe accepts, and what Open may not check.
 	// The default is [slog.Default].
 	Logger *slog.Logger
 }
@@ -102,17 +104,18 @@ type Config struct {
 type Store struct {
 	place   outcome.Place
 	pool    *pgxpool.Pool                // the caller's
-	own     atomic.Pointer[pgxpool.Pool] // nil in CreateTable and after Close
-	mode    pgx.QueryExecMode
-	name    string // of the table, quoted
+	own     atomic.Pointer[pgxpool.Pool] // the caller's too in CreateTable; nil after Close
+	direct  bool                         // Open has found no pooler
+	name    string                       // of the table, quoted
 	sql     statements
 	channel string                      // for change notifications
 	watch   *watch.Hub[version.Version] // nil if locks poll
 }
 
 // Open returns a Store on an existing table. It fails with [lock.ErrRefused] if the
-// table is missing or unsuitable, with an error that says how to fix it, and with
-// [lock.ErrUnavailable] on a standby. Other errors come from the request, which ctx
+// table is missing or unsuitable, with an error that says how to fix it, with
+// [lock.ErrUnsafe] if writes can be lost (see the package documentation), and with
+// [lock.ErrUnavailable] on a standby. Other errors come from the requests, which ctx
 // limits. Close the Store when done.
 //
 // The Store opens its own connections with the pool's settings, so that a renewal
@@ -126,24 +129,37 @@ func Open(ctx context.Context, pool *pgxpool.Pool, config Config) (*Store, error
 	if err != nil {
 		return nil, err
 	}
-	own, err := clonePool(ctx, pool)
+	own, err := clonePool(ctx, pool, noteCanceledWaits)
 	if err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)
 	}
 	s.own.Store(own)
-	info, err := s.check(ctx, config.AllowUnsafe)
-	if err != nil {
+	if err := s.open(ctx, config); err != nil {
 		s.Close()
 		return nil, fmt.Errorf("%s: %w", s.place, err)
 	}
-	if !info.pooler {
-		s.mode = pool.Config().ConnConfig.DefaultQueryExecMode
-		if !config.NoWatch {
-			s.watch = watch.NewHub(watch.Config[version.Version]{Run: s.runWatch})
-		}
-	}
-	warn.Check(ctx, config.Logger, "postgres", s.warnings)
 	return s, nil
+}
+
+func (s *Store) open(ctx context.Context, config Config) error {
+	info, err := s.check(ctx)
+	if err != nil {
+		return err
+	}
+	risks, err := s.standbyRisks(ctx)
+	if hasCode(err, codeNoPermission) { // a server has no standby unless somebody adds one
+		cmp.Or(config.Logger, slog.Default()).WarnContext(ctx, "postgres: cannot look for asynchronous standbys: "+err.Error())
+	} else if err != nil {
+		return err
+	}
+	if err := policy.Check(ctx, "postgres", config.AllowUnsafe, config.Logger, append(info.risks(), risks...)); err != nil {
+		return err
+	}
+	s.direct = !info.pooler
+	if s.direct && !config.NoWatch {
+		s.watch = watch.NewHub(watch.Config[version.Version]{Run: s.runWatch})
+	}
+	return nil
 }
 
 func newStore(pool *pgxpool.Pool, table string) (*Store, error) {
@@ -154,18 +170,19 @@ func newStore(pool *pgxpool.Pool, table string) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)
 	}
-	mode := poolerSafe(pool.Config().ConnConfig.DefaultQueryExecMode)
 	place := outcome.Place(fmt.Sprintf("postgres: table %q", table))
-	return &Store{place: place, pool: pool, mode: mode, name: name, sql: statementsFor(name)}, nil
+	return &Store{place: place, pool: pool, name: name, sql: statementsFor(name)}, nil
 }
 
 // Close ends all waits and closes the Store's connections. Reads and writes keep
-// working, on the pool that was passed to Open. Close is idempotent.
+// working, each on a connection of its own. Close is idempotent.
 func (s *Store) Close() {
 	if s.watch != nil {
 		s.watch.Close()
 	}
-	s.closePool()
+	if own := s.own.Swap(nil); own != nil {
+		closePool(own)
+	}
 }
 
 // Capabilities declares ConflictReturnsCurrent, and Watch unless Config.NoWatch is
@@ -219,7 +236,7 @@ func (s *Store) write(ctx context.Context, key string, old lock.Revision, sql st
 	}
 	var written int
 	var r row
-	err := s.query(ctx, sql, append([]any{[]byte(key), s.channel, version.Notice(key)}, args...), &written, &r.revision, &r.value)
+	err := s.query(ctx, sql, append([]any{[]byte(key), s.channel, notice(old)}, args...), &written, &r.revision, &r.value, nil)
 	if err != nil || written > 0 {
 		return err
 	}
@@ -245,7 +262,7 @@ func (s *Store) current(ctx context.Context, key string) (version.Version, error
 	}
 	var standby bool
 	var r row
-	if err := s.query(ctx, s.sql.get, []any{[]byte(key)}, &standby, &r.revision, &r.value); err != nil {
+	if err := s.query(ctx, s.sql.get, []any{[]byte(key)}, &standby, &r.revision, &r.value, nil); err != nil {
 		return version.Version{}, err
 	}
 	if standby {
@@ -282,7 +299,7 @@ func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, e
 	var keys, values [][]byte
 	var revisions []string
 	bounds := []any{[]byte(dir), []byte(outcome.DirEnd(dir))}
-	if err := s.query(ctx, s.sql.scan, bounds, &standby, &keys, &revisions, &values); err != nil {
+	if err := s.query(ctx, s.sql.scan, bounds, &standby, &keys, &revisions, &values, nil); err != nil {
 		return nil, err
 	}
 	if standby {

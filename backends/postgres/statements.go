@@ -10,7 +10,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// statements holds the SQL of a Store. Each statement returns one row.
+// statements holds the SQL of a Store. Each statement returns one row. Except in list, its
+// last column is that of [awaitStandby].
 type statements struct{ get, create, replace, remove, list, scan string }
 
 // statementsFor returns the statements for a quoted table name.
@@ -22,18 +23,20 @@ type statements struct{ get, create, replace, remove, list, scan string }
 func statementsFor(table string) statements {
 	writing := func(write string) string {
 		return fmt.Sprintf(`WITH written AS (%s RETURNING pg_notify($2, $3))
-SELECT (SELECT count(*) FROM written), found.revision, found.value
-FROM (SELECT) AS one LEFT JOIN %s AS found ON found.key = $1 AND (SELECT count(*) FROM written) = 0`, write, table)
+SELECT (SELECT count(*) FROM written), found.revision, found.value, %s
+FROM (SELECT) AS one LEFT JOIN %s AS found ON found.key = $1 AND (SELECT count(*) FROM written) = 0`,
+			write, awaitStandby("EXISTS (SELECT FROM written)"), table)
 	}
+	reading := awaitStandby("false")
 	return statements{
-		get: `SELECT pg_is_in_recovery(), found.revision, found.value
+		get: `SELECT pg_is_in_recovery(), found.revision, found.value, ` + reading + `
 FROM (SELECT) AS one LEFT JOIN ` + table + ` AS found ON found.key = $1`,
 		create:  writing(`INSERT INTO ` + table + ` (key, revision, value) VALUES ($1, $4, $5) ON CONFLICT (key) DO NOTHING`),
 		replace: writing(`UPDATE ` + table + ` SET revision = $4, value = $5 WHERE key = $1 AND revision = $6`),
 		remove:  writing(`DELETE FROM ` + table + ` WHERE key = $1 AND revision = $4`),
 		list:    `SELECT array_agg(key) FROM ` + table + ` WHERE substring(key FOR length($1::bytea)) = $1::bytea`,
 		// The keys are bytea, which is compared byte by byte whatever the database's collation.
-		scan: `SELECT pg_is_in_recovery(), array_agg(key), array_agg(revision), array_agg(value) FROM ` + table + `
+		scan: `SELECT pg_is_in_recovery(), array_agg(key), array_agg(revision), array_agg(value), ` + reading + ` FROM ` + table + `
 WHERE key >= $1::bytea AND key < $2::bytea AND position('/'::bytea IN substring(key FROM length($1::bytea) + 1)) = 0`,
 	}
 }

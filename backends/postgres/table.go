@@ -61,20 +61,22 @@ func (s *Store) createTable(ctx context.Context) error {
 		}
 		return err
 	}
-	_, err = s.check(ctx, true)
+	s.own.Store(s.pool)
+	_, err = s.check(ctx)
 	return err
 }
 
 // tableInfo holds a table's catalog entry and the server's durability settings.
 type tableInfo struct {
-	id                int64
-	kind, persistence string
-	columns           []string
-	unique            bool // there is a unique index on key alone
-	standby           bool
-	fsync             string
-	commit            string // synchronous_commit
-	pooler            bool   // the connection is to a pooler
+	id          int64
+	kind        string
+	persistence string // the worst of the table and its partitions: p, t or u
+	columns     []string
+	unique      bool // there is a unique index on key alone
+	standby     bool
+	fsync       string
+	commit      string // synchronous_commit
+	pooler      bool   // the connection is to a pooler
 }
 
 // ScanRow implements [pgx.RowScanner] for the row of describe. A pooler invents the
@@ -86,7 +88,8 @@ func (d *tableInfo) ScanRow(rows pgx.Rows) error {
 	return err
 }
 
-const describe = `SELECT c.oid::int8, c.relkind::text, c.relpersistence::text,
+const describe = `SELECT c.oid::int8, c.relkind::text,
+	(SELECT max(relpersistence::text) FROM pg_class WHERE oid = c.oid OR oid IN (SELECT relid FROM pg_partition_tree(c.oid))),
 	ARRAY(SELECT attname || ' ' || format_type(atttypid, NULL) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
 	EXISTS (SELECT FROM pg_index i JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = i.indkey[0]
 		WHERE i.indrelid = c.oid AND i.indisunique AND i.indnkeyatts = 1 AND i.indpred IS NULL AND a.attname = 'key'),
@@ -96,7 +99,7 @@ FROM pg_class c WHERE c.oid = to_regclass($1)`
 // check verifies that the table exists and is suitable, and sets s.channel. The
 // channel is named after the table's OID, because a table name may be too long for
 // it.
-func (s *Store) check(ctx context.Context, allowUnsafe bool) (tableInfo, error) {
+func (s *Store) check(ctx context.Context) (tableInfo, error) {
 	var d tableInfo
 	err := s.query(ctx, describe, []any{s.name}, &d)
 	switch {
@@ -110,9 +113,6 @@ func (s *Store) check(ctx context.Context, allowUnsafe bool) (tableInfo, error) 
 	s.channel = fmt.Sprintf("lockproof_%d", d.id)
 	if err := d.checkSchema(); err != nil {
 		return d, fmt.Errorf("%w: %w; create a table for locks with CreateTable", lock.ErrRefused, err)
-	}
-	if err := d.checkDurable(); err != nil && !allowUnsafe {
-		return d, fmt.Errorf("%w: it could lose holders and fencing tokens: %w", lock.ErrRefused, err)
 	}
 	return d, nil
 }
@@ -133,33 +133,20 @@ func (d tableInfo) checkSchema() error {
 	return nil
 }
 
-// checkDurable returns an error if this server may lose acknowledged writes even
-// without a failover.
-func (d tableInfo) checkDurable() error {
-	switch {
-	case d.persistence == "u":
-		return errors.New("it is unlogged and is truncated after a crash; run ALTER TABLE ... SET LOGGED")
-	case d.persistence != "p":
-		return errors.New("it is temporary")
-	case d.fsync == "off":
-		return errors.New("the server runs with fsync = off")
-	case d.commit == "off":
-		return errors.New("synchronous_commit is off, for the server, the database, the user or the connection; set it to on")
+// risks returns the ways in which this server can lose acknowledged writes without a failover.
+func (d tableInfo) risks() []string {
+	var risks []string
+	switch d.persistence {
+	case "u":
+		risks = append(risks, "the table or a partition is unlogged, so a crash empties it; run ALTER TABLE ... SET LOGGED")
+	case "t":
+		risks = append(risks, "the table is temporary, so each connection has its own; create one with CreateTable")
 	}
-	return nil
-}
-
-// asynchronousStandby is true if a commit does not wait for the connected standbys.
-// Logical replication does not count, because its subscribers are not promoted.
-const asynchronousStandby = `SELECT (current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') = 'local')
-	AND EXISTS (SELECT FROM pg_stat_replication r
-		WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = r.pid AND slot_type = 'logical'))`
-
-// warnings reports a server that may lose acknowledged writes in a failover.
-func (s *Store) warnings(ctx context.Context) []string {
-	var asynchronous bool
-	if err := s.query(ctx, asynchronousStandby, nil, &asynchronous); err != nil || !asynchronous {
-		return nil
+	if d.fsync == "off" {
+		risks = append(risks, "fsync is off, so a power failure can lose any write; set it to on")
 	}
-	return []string{"replication is asynchronous, so promoting a standby can lose holders and fencing tokens; set synchronous_standby_names, and synchronous_commit to on"}
+	if d.commit == "off" {
+		risks = append(risks, "synchronous_commit is off for the server, the database, the user or the connection, so a crash loses the latest writes; set it to on")
+	}
+	return risks
 }

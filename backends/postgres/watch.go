@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -36,7 +37,8 @@ func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock
 	err := outcome.CheckKey(key, maxKey)
 	var v version.Version
 	if err == nil {
-		v, err = version.Wait(ctx, s.watch, key, after, func(ctx context.Context) (version.Version, error) { return s.current(ctx, key) })
+		read := func(ctx context.Context) (version.Version, error) { return s.current(ctx, key) }
+		v, err = version.Wait(ctx, s.watch, topic(key, after), after, read)
 	}
 	return s.place.Read("wait", key, v.Record(), err)
 }
@@ -62,38 +64,45 @@ func (s *Store) runWatch(session *watch.Session[version.Version]) {
 
 // listen opens a connection with the pool's settings and issues LISTEN.
 func (s *Store) listen(ctx context.Context) (*pgx.Conn, error) {
-	config := s.pool.Config()
-	settings := config.ConnConfig
-	if config.BeforeConnect != nil {
-		if err := config.BeforeConnect(ctx, settings); err != nil {
-			return nil, err
+	conn, err := s.connect(ctx, func(h handlers) {
+		*h.notification = nil // otherwise WaitForNotification receives nothing
+		*h.context = func(c *pgconn.PgConn) ctxwatch.Handler {
+			return &pgconn.DeadlineContextWatcherHandler{Conn: c.Conn()} // other handlers send a cancel request
 		}
-	}
-	settings.OnNotification = nil // otherwise WaitForNotification receives nothing
-	settings.BuildContextWatcherHandler = func(c *pgconn.PgConn) ctxwatch.Handler {
-		return &pgconn.DeadlineContextWatcherHandler{Conn: c.Conn()} // other handlers send a cancel request
-	}
-	conn, err := pgx.ConnectConfig(ctx, settings)
+	})
 	if err != nil {
 		return nil, err
 	}
-	if config.AfterConnect != nil {
-		err = config.AfterConnect(ctx, conn)
-	}
-	if err == nil {
-		_, err = conn.Exec(ctx, "LISTEN "+pgx.Identifier{s.channel}.Sanitize())
-	}
-	if err != nil {
+	if _, err := conn.Exec(ctx, "LISTEN "+pgx.Identifier{s.channel}.Sanitize()); err != nil {
 		closeConn(conn)
 		return nil, err
 	}
 	return conn, nil
 }
 
-func closeConn(conn *pgx.Conn) {
-	ctx, cancel := context.WithTimeout(context.Background(), outcome.CloseTimeout)
-	defer cancel()
-	_ = conn.Close(ctx)
+// noticeMark begins every notice. It is not in the alphabet of base64, so a client that expects a key
+// in that encoding wakes all its waits.
+const noticeMark = "#"
+
+// notice returns the payload of the notification that a write sends when it replaces old. Any role can
+// listen, so it must not tell the key. It has the random part that all revisions of a row share, which
+// the waits for that row know too. All writes that create a row have the same notice.
+func notice(old lock.Revision) string {
+	incarnation, _, _ := strings.Cut(string(old), "-")
+	return noticeMark + incarnation + "-"
+}
+
+// topic returns the name of a wait in the hub. It begins with the notice of the write that ends the wait.
+func topic(key string, after lock.Revision) string { return notice(after) + key }
+
+// deliver wakes the waits that a notification is for, or all if it is not a notice. They then read
+// their rows, so a forged notification costs only reads.
+func deliver(session *watch.Session[version.Version], payload string) {
+	if strings.HasPrefix(payload, noticeMark) {
+		session.WakePrefix(payload)
+	} else {
+		session.WakeAll()
+	}
 }
 
 // receive delivers the next notification, or pings the server if none arrives.
@@ -103,7 +112,7 @@ func receive(session *watch.Session[version.Version], conn *pgx.Conn) error {
 	notification, err := conn.WaitForNotification(quiet)
 	switch {
 	case notification != nil:
-		version.Deliver(session, notification.Payload)
+		deliver(session, notification.Payload)
 		return nil
 	case quiet.Err() == nil:
 		return err

@@ -1,10 +1,8 @@
 package conformance_test
 
 import (
-	"log/slog"
 	"testing"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/lockproof/lockproof/backends/postgres"
@@ -101,35 +99,6 @@ func TestPostgresLockSurvivesIdleSessionTimeout(t *testing.T) {
 	storetest.Survives(t, idling(), idling(), func() { execSQL(t, admin, "SELECT pg_sleep(2)") })
 }
 
-// The role has only the documented privileges.
-func TestPostgresOpenWarnsOfAsynchronousStandby(t *testing.T) {
-	srv := startPostgres(t)
-	admin := connectPostgres(t, srv, "")
-	storetest.Must(t, postgres.CreateTable(t.Context(), admin, "locks"))
-	execSQL(t, admin, "CREATE ROLE app LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON locks TO app")
-	config := admin.Config()
-	config.ConnConfig.User = "app"
-	pool, err := pgxpool.NewWithConfig(t.Context(), config)
-	storetest.Must(t, err)
-	t.Cleanup(pool.Close)
-	storetest.Contract(t, openPostgres(t, pool, postgres.Config{Table: "locks"}), nil)
-	opening := func(l *slog.Logger) { openPostgres(t, pool, postgres.Config{Table: "locks", Logger: l}) }
-	storetest.WantWarnings(t, opening)
-
-	standby, err := pgconn.Connect(t.Context(), srv.URL()+"&replication=true")
-	storetest.Must(t, err)
-	defer standby.Close(t.Context())
-	storetest.WantWarnings(t, opening, "synchronous_standby_names")
-
-	execSQL(t, admin, "REVOKE SELECT ON pg_stat_replication FROM PUBLIC")
-	storetest.WantWarnings(t, opening)
-	execSQL(t, admin, "GRANT SELECT ON pg_stat_replication TO PUBLIC")
-
-	execSQL(t, admin, "ALTER SYSTEM SET synchronous_standby_names = '*'")
-	execSQL(t, admin, "SELECT pg_reload_conf()")
-	storetest.Eventually(t, "the new setting", func() bool {
-		var names string
-		return pool.QueryRow(t.Context(), "SHOW synchronous_standby_names").Scan(&names) == nil && names == "*"
-	})
-	storetest.WantWarnings(t, opening)
+func TestPostgresContractWithDocumentedPrivileges(t *testing.T) {
+	storetest.Contract(t, openPostgres(t, startPrimary(t).appPool(t, func(*pgxpool.Config) {}), postgres.Config{Table: "locks"}), nil)
 }

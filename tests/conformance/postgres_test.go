@@ -105,6 +105,15 @@ func TestPostgresContractWithoutPreparedStatements(t *testing.T) {
 	storetest.Contract(t, openPostgres(t, plain, postgres.Config{Table: table}), nil)
 }
 
+func TestPostgresContractWithPoolOfNew2(t *testing.T) {
+	_, _, table := freshPostgres(t)
+	pool, err := pgxpool.New2(t.Context(), shared(t, "postgres").URL(), pgxpool.Options{})
+	storetest.Must(t, err)
+	t.Cleanup(pool.Close)
+	storetest.Must(t, postgres.CreateTable(t.Context(), pool, table))
+	storetest.Contract(t, openPostgres(t, pool, postgres.Config{Table: table}), nil)
+}
+
 func TestPostgresRecordsAreReadable(t *testing.T) {
 	store, pool, table := freshPostgres(t)
 	revision, err := store.CompareAndSwap(t.Context(), "my report", "", []byte(`{"a":1}`))
@@ -157,17 +166,19 @@ func TestPostgresOpenRefusesUnsuitableTable(t *testing.T) {
 		`no column "key bytea"`: "CREATE TABLE %s (key text PRIMARY KEY, revision text, value bytea)",
 		"not unique":            "CREATE TABLE %s (key bytea, revision text, value bytea)",
 		"unlogged":              "CREATE UNLOGGED TABLE %s (key bytea PRIMARY KEY, revision text, value bytea)",
+		"partition is unlogged": "CREATE TABLE %s (key bytea PRIMARY KEY, revision text, value bytea) PARTITION BY LIST (key);" +
+			"CREATE UNLOGGED TABLE part%s PARTITION OF %s DEFAULT",
 	} {
 		table := "unfit" + rand.Text()[:10]
 		if create != "" {
-			if _, err := pool.Exec(t.Context(), strings.Replace(create, "%s", quotedTable(table), 1)); err != nil {
+			if _, err := pool.Exec(t.Context(), strings.NewReplacer("part%s", "part"+table, "%s", quotedTable(table)).Replace(create)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if _, err := postgres.Open(t.Context(), pool, postgres.Config{Table: table}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), says) {
 			t.Errorf("want %q, got %v", says, err)
 		}
-		if err := postgres.CreateTable(t.Context(), pool, table); (err == nil) != (create == "" || says == "unlogged") {
+		if err := postgres.CreateTable(t.Context(), pool, table); (err == nil) != (create == "" || strings.HasSuffix(says, "unlogged")) {
 			t.Errorf("%s: create: %v", says, err)
 		}
 		kind := "TABLE "
@@ -183,7 +194,7 @@ func TestPostgresOpenRefusesUnsuitableTable(t *testing.T) {
 func TestPostgresOpenRefusesAsynchronousCommit(t *testing.T) {
 	_, _, table := freshPostgres(t)
 	async := poolWith(t, "synchronous_commit", "off")
-	if _, err := postgres.Open(t.Context(), async, postgres.Config{Table: table}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "synchronous_commit") {
+	if _, err := postgres.Open(t.Context(), async, postgres.Config{Table: table}); !errors.Is(err, lock.ErrUnsafe) || !strings.Contains(err.Error(), "synchronous_commit") {
 		t.Error(err)
 	}
 	storetest.Create(t, openPostgres(t, async, postgres.Config{Table: table, AllowUnsafe: true}), "k")

@@ -72,6 +72,32 @@ func TestPostgresMalformedNotificationIsIgnored(t *testing.T) {
 	}
 }
 
+// Anyone who can connect to the database can listen too. Random bits tell neither a name nor whether
+// a guess of it is right.
+func TestPostgresNotificationsDoNotDependOnTheKey(t *testing.T) {
+	store, pool, table := freshPostgres(t)
+	conn, err := pool.Acquire(t.Context())
+	storetest.Must(t, err)
+	defer conn.Release()
+	var channel string
+	storetest.Must(t, conn.QueryRow(t.Context(), "SELECT 'lockproof_' || $1::regclass::oid", quotedTable(table)).Scan(&channel))
+	_, err = conn.Exec(t.Context(), "LISTEN "+channel)
+	storetest.Must(t, err)
+	next := func() string {
+		notification, err := conn.Conn().WaitForNotification(t.Context())
+		storetest.Must(t, err)
+		return notification.Payload
+	}
+	var created, deleted []string
+	for _, key := range []string{"a", "a", "b"} {
+		storetest.Must(t, store.Delete(t.Context(), key, storetest.Create(t, store, key)))
+		created, deleted = append(created, next()), append(deleted, next())
+	}
+	if created[0] != created[2] || deleted[0] == deleted[1] {
+		t.Errorf("a, a and b were created with %q, and deleted with %q", created, deleted)
+	}
+}
+
 func TestPostgresForgedNotificationIsIgnored(t *testing.T) {
 	store, pool, table := freshPostgres(t)
 	revision := storetest.Create(t, store, "k")

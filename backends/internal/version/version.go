@@ -167,7 +167,7 @@ var encoding = base64.RawStdEncoding
 
 // Notice returns the change notification for key, which is the key in base64.
 //
-// It carries no record. On PostgreSQL and Redis, a user with no access to the records
+// It carries no record. On Redis, a user with no access to the records
 // can both read and send such messages.
 func Notice(key string) string { return encoding.EncodeToString([]byte(key)) }
 

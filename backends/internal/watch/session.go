@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"fmt"
@@ -89,6 +90,18 @@ func (s *Session[V]) Wake(key string) {
 	defer s.hub.mu.Unlock()
 	if t := s.topics[key]; t != nil {
 		t.publish(nil)
+	}
+	s.countEvent()
+}
+
+// WakePrefix is like Wake for all keys that begin with prefix.
+func (s *Session[V]) WakePrefix(prefix string) {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	for key, t := range s.topics {
+		if strings.HasPrefix(key, prefix) {
+			t.publish(nil)
+		}
 	}
 	s.countEvent()
 }

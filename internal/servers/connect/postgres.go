@@ -32,7 +32,7 @@ func openPostgres(ctx context.Context, o Options) (lock.Store, func(), error) {
 		return nil, nil, err
 	}
 	store, err := openOrCreate(o, func() (*postgres.Store, error) {
-		return postgres.Open(ctx, pool, postgres.Config{Table: o.namespace(), Logger: o.Logger})
+		return postgres.Open(ctx, pool, postgres.Config{Table: o.namespace(), AllowUnsafe: o.AllowUnsafe, Logger: o.Logger})
 	}, func() error {
 		return postgres.CreateTable(ctx, pool, o.namespace())
 	})

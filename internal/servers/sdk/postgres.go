@@ -30,7 +30,7 @@ func dialPostgres(ctx context.Context, s *container.Server, via string, o backen
 		},
 		drop: func(ctx context.Context) error { return dropPostgres(ctx, pool, o) },
 		open: func(ctx context.Context) (lock.Store, error) {
-			return postgres.Open(ctx, pool, postgres.Config{Table: o.Namespace, Logger: setup.NoWarnings})
+			return postgres.Open(ctx, pool, postgres.Config{Table: o.Namespace, AllowUnsafe: true, Logger: setup.NoWarnings})
 		},
 		baseline: func(ctx context.Context, key string) (backend.Swap, error) {
 			return postgresBaseline(ctx, pool, pgx.Identifier{setup.BaselineNamespace(o)}.Sanitize(), key)
