@@ -223,5 +223,5 @@ func TestPostgresGrantsNothingThatTheStandbyLacks(t *testing.T) {
 	p.startStandby(t, "standby")
 	_, err := store.Get(t.Context(), "job")
 	storetest.Must(t, err)
-	storetest.Contract(t, store, nil)
+	storetest.Contend(t, lock.Config{}, func(int) lock.Store { return store })
 }

@@ -105,13 +105,13 @@ func TestPostgresContractWithoutPreparedStatements(t *testing.T) {
 	storetest.Contract(t, openPostgres(t, plain, postgres.Config{Table: table}), nil)
 }
 
-func TestPostgresContractWithPoolOfNew2(t *testing.T) {
+func TestPostgresWorksWithPoolOfNew2(t *testing.T) {
 	_, _, table := freshPostgres(t)
 	pool, err := pgxpool.New2(t.Context(), shared(t, "postgres").URL(), pgxpool.Options{})
 	storetest.Must(t, err)
 	t.Cleanup(pool.Close)
 	storetest.Must(t, postgres.CreateTable(t.Context(), pool, table))
-	storetest.Contract(t, openPostgres(t, pool, postgres.Config{Table: table}), nil)
+	storetest.LargeRecordWakes(t, openPostgres(t, pool, postgres.Config{Table: table}))
 }
 
 func TestPostgresRecordsAreReadable(t *testing.T) {

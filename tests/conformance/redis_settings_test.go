@@ -167,6 +167,7 @@ func TestRedisOpenChecksEveryNodeOfCluster(t *testing.T) {
 
 	replica := startClusterNode(t, a, b)
 	storetest.Must(t, replica.ClusterReplicate(t.Context(), b.ClusterMyID(t.Context()).Val()).Err())
+	a.awaitView(t, "slave") // until then it lists the new node as a master
 	b.awaitView(t, "slave")
 	replica.srv.Local().Kill()
 	storetest.Eventually(t, "a replica that is down", func() bool {
