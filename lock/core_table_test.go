@@ -236,7 +236,7 @@ func TestTakeoverByTryOverManyNames(t *testing.T) {
 			mustRelease(t, mustAcquire(t, c, fmt.Sprint(i)))
 		}
 		time.Sleep(takeoverAfter)
-		if _, err := c.TryAcquire(t.Context(), "k"); err != nil {
+		if _, err := c.TryAcquire(within(t, time.Second), "k"); err != nil { // too short to watch the holder again
 			t.Error(err)
 		}
 	})
