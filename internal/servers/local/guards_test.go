@@ -127,6 +127,6 @@ func TestServersInheritNoSettings(t *testing.T) {
 		t.Setenv(name, "the user's")
 	}
 	if out, err := runClient(t.Context(), "/bin/sh", "-c", "env"); err != nil || strings.Contains(out, "the user's") {
-		t.Errorf("a client has the variables %s, %v", out, err)
+		t.Errorf("a client has the user's variables, or did not run: %v", err)
 	}
 }
