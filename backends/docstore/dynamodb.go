@@ -61,13 +61,13 @@ func consistently(before func(as func(any) bool) error) func(as func(any) bool) 
 	return func(as func(any) bool) error { return errors.Join(before(as), consistent.DynamoDB(as)) }
 }
 
-// describeTable describes the collection's table. The driver reveals its name only in a request, so it reads a
-// document that does not exist.
+// describeTable describes the collection's table. The driver reveals its name only in a request, so it begins
+// a read and abandons it.
 func (s *Store) describeTable(ctx context.Context, client *sdk.Client) (*dynamoTable, error) {
 	var input *sdk.BatchGetItemInput
 	err := s.coll.Actions().Get(s.request(probePrefix + newVersion())).BeforeDo(func(as func(any) bool) error {
 		as(&input)
-		return nil
+		return errors.New("this read is not to be sent")
 	}).Do(ctx)
 	if input == nil {
 		return nil, classifyRead(ctx, err)
