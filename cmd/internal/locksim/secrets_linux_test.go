@@ -60,16 +60,17 @@ func TestSecretsOfAnApplicationStayOutOfReports(t *testing.T) {
 		while echo "tick $(cat API_TOKEN) $GIVEN_TOKEN"; do
 			echo "SET leader $(cat API_TOKEN) $(cat ID_TOKEN) $GIVEN_TOKEN PX 2000" >&3; read -r <&3; sleep 0.1
 		done`
+	server := "tcp://" + startAgreeableServer(t)
 	args := []string{
-		"probe", "--backend", "tcp://" + startAgreeableServer(t), "--work", "^tick", "--out", "run", "--json", "r.json", "--junit", "r.xml",
+		"probe", "--backend", server, "--work", "^tick", "--out", "run", "--json", "r.json", "--junit", "r.xml",
 		"--verbose", "--env", "GIVEN_TOKEN=QZQgiven", "--", "bash", "-c", program,
 	}
 	if code := wantNoSecret(t, canary, args...); code != exitViolation {
 		t.Fatalf("exit code %d", code)
 	}
-	wantRejected(t, "--env GIVEN_TOKEN: no such variable", "replay", "run/1", "--allow-exec")
+	wantRejected(t, "--env GIVEN_TOKEN: no such variable", "replay", "run/1", "--allow-exec", "--backend", server)
 	t.Setenv("GIVEN_TOKEN", "QZQother")
-	if code := wantNoSecret(t, canary, "replay", "run/1", "--allow-exec"); code != exitViolation {
+	if code := wantNoSecret(t, canary, "replay", "run/1", "--allow-exec", "--backend", server); code != exitViolation {
 		t.Errorf("exit code %d of the replay", code)
 	}
 }

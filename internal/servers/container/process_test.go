@@ -14,7 +14,6 @@ import (
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/internal/servers/connect"
-	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"
 )
