@@ -24,7 +24,7 @@ var Clone = cli.SourceDir
 // or if the clone has changed since this program was built, so that the two programs would not match.
 func builtPath() string {
 	clone := Clone()
-	if clone == "" || !isOwn(clone) || !isOwn(filepath.Join(clone, "go.work")) {
+	if clone == "" || !isOwn(clone) || !isOwn(filepath.Join(clone, "go.mod")) {
 		return ""
 	}
 	cache, err := os.UserCacheDir()
@@ -87,7 +87,7 @@ func buildFull(ctx context.Context, clone, path string) error {
 	began := time.Now()
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", temp, "./cmd/"+Full)
 	cmd.Dir = clone
-	cmd.Env = append(os.Environ(), "GOWORK="+filepath.Join(clone, "go.work"), "GOOS="+runtime.GOOS, "GOARCH="+runtime.GOARCH)
+	cmd.Env = append(os.Environ(), "GOWORK=off", "GOOS="+runtime.GOOS, "GOARCH="+runtime.GOARCH)
 	cmd.Stderr = cli.StatusOf(ctx).Stderr()
 	cmd.Stdout = cmd.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it stops its compilers

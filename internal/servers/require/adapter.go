@@ -9,15 +9,15 @@ import (
 	"testing"
 )
 
-// Adapter compiles the Go adapter adapters/libraries/NAME, and returns the path of the program. A module of
-// the workspace must require its library, so that the test needs no network and compiles no package twice.
+// Adapter compiles the Go adapter adapters/libraries/NAME, and returns the path of the program. Our go.mod
+// must require its library, so that the test needs no network and compiles no package twice.
 func Adapter(t testing.TB, name string) string {
 	t.Helper()
-	workspace, err := exec.CommandContext(t.Context(), "go", "env", "GOWORK").Output()
+	goMod, err := exec.CommandContext(t.Context(), "go", "env", "GOMOD").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	root := filepath.Dir(strings.TrimSpace(string(workspace)))
+	root := filepath.Dir(strings.TrimSpace(string(goMod)))
 	text, err := os.ReadFile(filepath.Join(root, "adapters", "libraries", name, "main.go"))
 	if err != nil {
 		t.Fatal(err)
