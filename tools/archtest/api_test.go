@@ -148,3 +148,21 @@ func TestPublicAPIFindsViolations(t *testing.T) {
 		var V = f(child.Tail{}); const C int = child.Size`
 	report(t, checkPublicAPI(bad(t, "sim/x.go", header+good)))
 }
+
+func receiver(d *ast.FuncDecl) string {
+	e := d.Recv.List[0].Type
+	for {
+		switch t := e.(type) {
+		case *ast.StarExpr:
+			e = t.X
+		case *ast.IndexExpr:
+			e = t.X
+		case *ast.IndexListExpr:
+			e = t.X
+		case *ast.Ident:
+			return t.Name
+		default:
+			return ""
+		}
+	}
+}

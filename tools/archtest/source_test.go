@@ -83,7 +83,7 @@ func parse(name, text string) (*source, error) {
 
 var readable = []string{".go", ".md", ".sh", ".yml", ".yaml", ".json", ".mod", ".html", ".css", ".js", ".txt", ".toml", ".py"}
 
-// load returns the files of all modules; see read.
+// load returns the files of the tree; see read.
 func load(t *testing.T) []*source {
 	t.Helper()
 	files, err := loaded()
@@ -98,7 +98,7 @@ func load(t *testing.T) []*source {
 
 var loaded = sync.OnceValues(func() ([]*source, error) { return read("../..") })
 
-// read reads all modules of the tree, without test data and hidden directories.
+// read reads the tree, without test data and hidden directories.
 func read(root string) ([]*source, error) {
 	var out []*source
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
