@@ -5,9 +5,6 @@
 // sent anything, and whether the server's response proves that nothing was applied.
 // This package combines them with the state of the context, in the same way for all
 // backends.
-//
-// The exported API may only grow, because backends of earlier releases may be built
-// against it (see package watch).
 package outcome
 
 import (

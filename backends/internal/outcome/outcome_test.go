@@ -14,19 +14,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Backends of earlier releases use this API, so it must keep compiling (see package
-// watch).
-var (
-	_ error                                                           = outcome.ErrTimeout
-	_ time.Duration                                                   = outcome.Timeout
-	_ func(context.Context) (context.Context, context.CancelFunc)     = outcome.WithDefaultTimeout
-	_ func(context.Context) error                                     = outcome.CheckContext
-	_ func(ctx context.Context, err error, sent bool, cl error) error = outcome.Classify
-	_ func(context.Context, error) error                              = outcome.WithCause
-	_ func(error) bool                                                = outcome.IsDialError
-	_ func(context.Context)                                           = outcome.AwaitDeadline
-)
-
 var errLibrary = errors.New("library error")
 
 func TestClassify(t *testing.T) {

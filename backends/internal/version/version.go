@@ -5,9 +5,6 @@
 // repeats, even after the record is deleted and recreated or the server loses
 // acknowledged writes. A write that names a lost version conflicts; it cannot match
 // another client's record.
-//
-// The exported API may only grow, because backends of earlier releases may be built
-// against it (see package watch).
 package version
 
 import (

@@ -10,25 +10,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Backends of earlier releases use this API, so it must keep compiling (see package
-// watch).
-var (
-	_ = Version{Revision: Revision{}, Value: nil}
-
-	_ func() Revision                                                                            = First
-	_ func(string) (Revision, error)                                                             = Parse
-	_ func(lock.Revision) (Revision, error)                                                      = After
-	_ func(Revision) string                                                                      = Revision.String
-	_ func(Version) bool                                                                         = Version.Exists
-	_ func(Version) lock.Revision                                                                = Version.Name
-	_ func(Version) lock.Record                                                                  = Version.Record
-	_ func(context.Context, *watch.Hub[Version], string, lock.Revision, reader) (Version, error) = Wait
-	_ func(string) string                                                                        = Notice
-	_ func(*watch.Session[Version], string)                                                      = Deliver
-)
-
-type reader = func(context.Context) (Version, error)
-
 func TestRevisionsAreUniqueAndOrderedWithinIncarnation(t *testing.T) {
 	first := First()
 	second, rival, other := first.next(), first.next(), First()

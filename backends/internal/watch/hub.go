@@ -12,12 +12,6 @@
 // A wait returns soon after the Session delivers a version other than Wait.After.
 // If the Session silently misses a change, the wait still returns within 7 seconds,
 // because it reads the store after 5 seconds without an event.
-//
-// # Compatibility
-//
-// Backends that need an SDK are separate modules, so a backend of one release may
-// be built against a later release of this package. The exported API may therefore
-// only grow; api_test.go pins it.
 package watch
 
 import (

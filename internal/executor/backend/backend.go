@@ -12,7 +12,7 @@
 // traffic of each client passes through a proxy, which injects the network faults.
 //
 // This package has the backends [Memory], [File], [None] and [Server]. The backends for particular
-// servers, such as etcd, are in the module internal/servers. Their Stores need an SDK, which is the
+// servers, such as etcd, are in internal/servers. Their Stores need an SDK, which is the
 // Go client library of a server.
 //
 // A [Pool] lets one run after another use the same server.
