@@ -1,9 +1,10 @@
-# golangci-lint v2.15.0, as .ci/run installs it. A linter is here because it finds
+# golangci-lint, in the version that .ci/run installs. A linter is here because it finds
 # mistakes in this code, not because it has opinions; each exclusion says why.
 version: "2"
 
 run:
   timeout: 30m # with an empty cache it compiles every SDK first
+  build-tags: [sdk]
 
 linters:
   default: none

@@ -86,7 +86,7 @@ client_go() (
 # killed_job: from SIGKILL of a job under lockrun to the next grant.
 killed_job() {
 	mkdir -p "$work/new/lockbench/killed-job" &&
-		go test ./cmd/lockrun -run '^$' -bench KilledJob -benchtime 100x >"$work/new/lockbench/killed-job/benchmark.txt"
+		go test -tags sdk ./cmd/lockrun -run '^$' -bench KilledJob -benchtime 100x >"$work/new/lockbench/killed-job/benchmark.txt"
 }
 
 needs="--max-failover 15s --survive 5s"

@@ -1,3 +1,5 @@
+//go:build sdk
+
 package e2e_test
 
 import (
@@ -82,7 +84,7 @@ func firstSeed(t testing.TB) uint64 {
 	t.Logf("seed %d", seed)
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("again: %s=%d go test ./tests/e2e -run '^%s$'", seedVariable, seed, t.Name())
+			t.Logf("again: %s=%d go test -tags sdk ./tests/e2e -run '^%s$'", seedVariable, seed, t.Name())
 		}
 	})
 	return seed

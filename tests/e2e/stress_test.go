@@ -1,4 +1,4 @@
-//go:build unix
+//go:build sdk && unix
 
 package e2e_test
 

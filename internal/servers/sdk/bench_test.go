@@ -1,3 +1,5 @@
+//go:build sdk
+
 package sdk_test
 
 import (
