@@ -1,13 +1,13 @@
 # Nothing here is needed to use Lockproof; these are the commands that are typed
 # often. .ci/run is what decides whether a change is good.
 
-.PHONY: build test race lint fuzz-short mutants spec results ci release tidy clean
+.PHONY: build test race lint fuzz-short mutants spec results ci clean
 
 build:
 	go build -o bin/ ./cmd/locksim ./cmd/lockbench ./cmd/lockproof-full ./cmd/lockrun
 
 test:
-	go test work
+	go test ./...
 
 race:
 	.ci/run race
@@ -16,9 +16,9 @@ lint:
 	.ci/run lint
 
 fuzz-short:
-	.ci/run fuzz
+	LOCKPROOF_FUZZ_TIME=5000x .ci/run fuzz
 
-# Mutation tests; see CONTRIBUTING.md. PKG is a package of the root module, and FILES are
+# Mutation tests; see CONTRIBUTING.md. PKG is a package, and FILES are
 # those of its files to mutate.
 ifdef PKG
 mutated = $(PKG)
@@ -43,7 +43,7 @@ mutants: $(gremlins)
 	rm -f violations.out
 	cp lock/testdata/campaign_test.go lock/; trap 'rm lock/campaign_test.go' EXIT; trap exit INT TERM; \
 	ulimit -v 4000000; \
-	GOWORK=off GOFLAGS='$(shell go env GOFLAGS) -count=1 -vet=off $(judges)' LOCKPROOF_VIOLATIONS='$(CURDIR)/violations.out' \
+	GOFLAGS='$(shell go env GOFLAGS) -count=1 -vet=off $(judges)' LOCKPROOF_VIOLATIONS='$(CURDIR)/violations.out' \
 		$(gremlins) unleash ./$(mutated) --timeout-coefficient 10 -E / $(spared:%=-E ^%) \
 		--invert-logical --invert-assignments --invert-loopctrl --remove-self-assignments
 	@[ ! -f violations.out ] || { echo "Killed by a property: $$(wc -l <violations.out)"; sort violations.out | uniq -c; }
@@ -54,15 +54,6 @@ spec:
 
 ci:
 	.ci/run
-
-# go mod tidy in every module: they require each other, and cannot be tidied one by
-# one before a release.
-tidy:
-	go run ./tools/release tidy
-
-# Releases the modules to a folder, and uses them from outside.
-release:
-	.ci/run release
 
 # All of results/lockbench again, and the figures in the documents.
 results:
