@@ -3,8 +3,6 @@ package local
 import (
 	"testing"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
-
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
@@ -19,11 +17,11 @@ func TestEtcdGrantsShortLease(t *testing.T) {
 
 func TestMongoDBExpiresEverySecond(t *testing.T) {
 	slow.Test(t)
-	parameters, err := mongoCommand(t.Context(), start(t, mongoDBKind).Address(), "getParameter", bson.M{"allParameters": true})
+	parameters, err := mongoCommand(t.Context(), start(t, mongoDBKind).Address(), "getParameter", bsonString("*"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if seconds, _ := parameters.Lookup("ttlMonitorSleepSecs").AsInt64OK(); seconds != 1 {
-		t.Errorf("expired documents are removed every %d s", seconds)
+	if seconds := parameters.get("ttlMonitorSleepSecs").number(); seconds != 1 {
+		t.Errorf("expired documents are removed every %v s", seconds)
 	}
 }

@@ -5,14 +5,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
 	"runtime"
 	"strconv"
 	"syscall"
-
-	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
@@ -72,11 +71,11 @@ func mongod(program string, dir *tempdir.Dir, primary bool) *Process {
 			return exec.Command(program, args...), nil
 		},
 		ping: func(ctx context.Context, address string, _ *childProcess) (string, error) {
-			reply, err := mongoCommand(ctx, address, "getCmdLineOpts", 1)
+			reply, err := mongoCommand(ctx, address, "getCmdLineOpts", bsonInt(1))
 			if err != nil {
 				return "", err
 			}
-			if path, _ := reply.Lookup("parsed", "storage", "dbPath").StringValueOK(); path != dir.Path() {
+			if reply.get("parsed").get("storage").get("dbPath").text() != dir.Path() {
 				return "", errPortTaken
 			}
 			if primary {
@@ -90,25 +89,25 @@ func mongod(program string, dir *tempdir.Dir, primary bool) *Process {
 // MakeMongoDBPrimary initiates a replica set whose only member is the server at address, which knows
 // itself as host. It fails until that is the primary, and then describes it.
 func MakeMongoDBPrimary(ctx context.Context, address, host string) (description string, err error) {
-	hello, err := mongoCommand(ctx, address, "hello", 1)
+	hello, err := mongoCommand(ctx, address, "hello", bsonInt(1))
 	if err != nil {
 		return "", err
 	}
-	if primary, _ := hello.Lookup("isWritablePrimary").BooleanOK(); primary {
+	if hello.get("isWritablePrimary").number() == 1 {
 		release, err := mongoDBRelease(ctx, address)
 		return release + ", replica set " + mongoDBSet, err
 	}
-	if hello.Lookup("setName").IsZero() {
-		members := bson.A{bson.M{"_id": 0, "host": host}}
-		_, err = mongoCommand(ctx, address, "replSetInitiate", bson.M{"_id": mongoDBSet, "members": members})
+	if hello.get("setName").text() == "" {
+		member := bsonDocument(bsonField{"_id", bsonInt(0)}, bsonField{"host", bsonString(host)})
+		set := bsonDocument(bsonField{"_id", bsonString(mongoDBSet)}, bsonField{"members", bsonArray(member)})
+		_, err = mongoCommand(ctx, address, "replSetInitiate", set)
 	}
 	return "", errors.Join(errors.New("no primary yet"), err)
 }
 
 func mongoDBRelease(ctx context.Context, address string) (string, error) {
-	reply, err := mongoCommand(ctx, address, "buildInfo", 1)
-	version, _ := reply.Lookup("version").StringValueOK()
-	return "MongoDB " + version, err
+	reply, err := mongoCommand(ctx, address, "buildInfo", bsonInt(1))
+	return "MongoDB " + reply.get("version").text(), err
 }
 
 // opMsg is the start of a message with one document, which follows it. See
@@ -122,31 +121,29 @@ const opMsgCode = 2013
 
 // mongoCommand runs a command on the admin database. MongoDB has no HTTP API, and its packages do
 // not include its shell.
-func mongoCommand(ctx context.Context, address, name string, value any) (bson.Raw, error) {
-	command, err := bson.Marshal(bson.D{{Key: name, Value: value}, {Key: "$db", Value: "admin"}})
-	if err != nil {
-		return nil, err
-	}
+func mongoCommand(ctx context.Context, address, name string, value bsonValue) (reply bsonValue, err error) {
+	command := bsonDocument(bsonField{name, value}, bsonField{"$db", bsonString("admin")}).data
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
-		return nil, err
+		return reply, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	head := opMsg{Length: uint32(binary.Size(opMsg{}) + len(command)), OpCode: opMsgCode}
 	message, _ := binary.Append(nil, binary.LittleEndian, head) // head has a fixed size
 	if _, err := conn.Write(append(message, command...)); err != nil {
-		return nil, err
+		return reply, err
 	}
 	if err := binary.Read(conn, binary.LittleEndian, &head); err != nil {
-		return nil, err
+		return reply, err
 	}
 	if head.OpCode != opMsgCode {
-		return nil, errPortTaken
+		return reply, errPortTaken
 	}
-	reply, err := bson.ReadDocument(conn)
-	if ok, _ := reply.Lookup("ok").AsInt64OK(); err == nil && ok != 1 {
-		err = fmt.Errorf("%s: %s", name, reply.Lookup("errmsg"))
+	reply.kind = bsonTypeDocument
+	reply.data, err = io.ReadAll(io.LimitReader(conn, int64(head.Length)-int64(binary.Size(head))))
+	if err == nil && reply.get("ok").number() != 1 {
+		err = fmt.Errorf("%s: %q", name, reply.get("errmsg").text())
 	}
 	return reply, err
 }
