@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"runtime"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"sync"
 
@@ -19,9 +18,23 @@ import (
 // the size of a Go program that links every SDK.
 const MaxProgramSize = 1 << 30
 
-// release is set by the linker in a released binary; see .goreleaser.yaml. Such a binary is
-// built in the workspace, so the go command does not know its version.
+// release is the version of a program whose build does not record one: a released program (see .goreleaser.yaml),
+// or one that was built with [VersionFlag].
 var release string
+
+// VersionFlag returns the linker's flag that gives a program its version.
+func VersionFlag(version string) string {
+	return "-X=github.com/lockproof/lockproof/cmd/internal/cli.release=" + version
+}
+
+// Downloaded returns the module from which this program was built, if the go command has downloaded it,
+// as "go install" with a version does. Otherwise it returns the zero Module.
+func Downloaded() debug.Module {
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Sum != "" {
+		return info.Main
+	}
+	return debug.Module{}
+}
 
 // Version returns the module version, commit and Go version from the build information.
 func Version() string {
@@ -73,9 +86,8 @@ func CloneDir() string {
 // SourceDir returns the root of the source from which this program was built, which may have changed or gone since.
 // It is "" for a release and a downloaded module, and if the build did not record paths.
 func SourceDir() string {
-	info, ok := debug.ReadBuildInfo()
 	_, file, _, _ := runtime.Caller(0)
-	if release != "" || ok && info.Main.Sum != "" || !filepath.IsAbs(file) {
+	if release != "" || Downloaded().Sum != "" || !filepath.IsAbs(file) {
 		return ""
 	}
 	return filepath.Join(filepath.Dir(file), "..", "..", "..")
@@ -113,7 +125,12 @@ var identify = sync.OnceValues(func() (id Identity, err error) {
 	return id, nil
 })
 
-// pinned reports whether a build is of a downloaded module or an unmodified commit.
+// pinned reports whether a build is of a downloaded module, a release or an unmodified commit.
 func pinned(info *debug.BuildInfo) bool {
-	return info.Main.Sum != "" || slices.Contains(info.Settings, debug.BuildSetting{Key: "vcs.modified", Value: "false"})
+	for _, s := range info.Settings {
+		if s.Key == "vcs.modified" {
+			return s.Value == "false"
+		}
+	}
+	return info.Main.Sum != "" || release != ""
 }

@@ -31,7 +31,7 @@ func IsFull() bool {
 }
 
 // CheckLinked returns nil if this program can run the subject on the backend. Otherwise the error is
-// a *cli.HandOverError to [Full], or says how to install that. In a clone, it first builds [Full] if necessary.
+// a *cli.HandOverError to [Full], or says how to install that. It first builds [Full] if it must and can.
 //
 // Every subject is looked up through CheckLinked, so the program that will run it calls [Announce] here.
 func CheckLinked(ctx context.Context, subject, backendName string) error {
@@ -157,10 +157,9 @@ func checkAge(clone string, programs ...string) error {
 }
 
 // newestSource returns the Go file or go.mod of a clone that changed last, apart from tests and from
-// modules outside its workspace. The time is zero if there is no clone at root.
+// nested modules. The time is zero if there is no clone at root.
 func newestSource(root string) (file string, changed time.Time) {
-	workspace, err := os.ReadFile(filepath.Join(root, "go.work"))
-	if root == "" || err != nil {
+	if root == "" {
 		return "", changed
 	}
 	clone := os.DirFS(root)
@@ -170,8 +169,7 @@ func newestSource(root string) (file string, changed time.Time) {
 		}
 		if entry.IsDir() {
 			_, noModule := fs.Stat(clone, name+"/go.mod")
-			foreign := noModule == nil && !slices.Contains(strings.Fields(string(workspace)), "./"+name)
-			if foreign || strings.HasPrefix(entry.Name(), ".") || entry.Name() == "testdata" {
+			if noModule == nil || strings.HasPrefix(entry.Name(), ".") || entry.Name() == "testdata" {
 				return fs.SkipDir
 			}
 		}
@@ -186,10 +184,10 @@ func newestSource(root string) (file string, changed time.Time) {
 	return file, changed
 }
 
-// installAdvice returns how to install [Full]. Only a release can be fetched. A clone
-// may have changed since this program was built, so there all must be built again.
+// installAdvice returns how to install [Full]. A clone may have changed since this program was built,
+// so there all must be built again.
 func installAdvice() string {
-	if version := cli.Source(); cli.IsRelease(version) {
+	if version := cli.Source(); cli.IsRelease(version) || downloaded().Sum != "" {
 		return "run: go install github.com/lockproof/lockproof/cmd/" + Full + "@" + version
 	}
 	return "in " + cmp.Or(cli.CloneDir(), "your clone of Lockproof") + ", run: go install ./cmd/locksim ./cmd/lockbench ./cmd/" + Full
