@@ -6,17 +6,21 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/tests/internal/origin"
 )
 
 // TestDocuments runs the README, the tutorial and each guide as a reader would, in an empty directory
-// beside which the checkout is ../lockproof. For the guides, the programs are already installed.
+// beside which the checkout is ../lockproof. The go command gets the checkout when it fetches Lockproof.
+// For the guides, the programs are already installed.
 //
 // In a block of the language "console", a line that begins with "$ " is a command, and the lines after
 // it are its standard output. Numbers and spacing may differ, and "..." stands for any text. The exit
-// status must be 1 if a line begins with VIOLATION or "--- FAIL", and 0 otherwise. "go run" and
-// "go install" run in the checkout. A block that follows <!-- file NAME --> is written to that file.
+// status must be 1 if a line begins with VIOLATION or "--- FAIL", and 0 otherwise. A command that names a
+// package in ./cmd runs in the checkout. A block that follows <!-- file NAME --> is written to that file.
 // Commands that cannot run here are in a block of the language "sh" that begins with "# Needs".
 func TestDocuments(t *testing.T) {
 	if *scripts != "smoke" {
@@ -26,6 +30,7 @@ func TestDocuments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	env := origin.Serve(t, root).Env
 	run := func(t *testing.T, bin string, steps ...step) {
 		t.Helper()
 		dir := t.TempDir()
@@ -33,7 +38,7 @@ func TestDocuments(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range steps {
-			s.run(t, root, dir, bin)
+			s.run(t, root, dir, bin, env)
 		}
 	}
 	for _, name := range []string{"readme", "tutorial"} {
@@ -45,7 +50,11 @@ func TestDocuments(t *testing.T) {
 	t.Run("guides", func(t *testing.T) {
 		t.Parallel()
 		bin := t.TempDir()
-		run(t, bin, step{command: "go install ./cmd/locksim ./cmd/lockbench ./cmd/lockrun"})
+		install := "go install"
+		for _, program := range []string{"locksim", "lockbench", "lockrun", "lockproof-full"} {
+			install += " " + origin.Module + "/cmd/" + program + "@latest"
+		}
+		run(t, bin, step{command: install})
 		pages, _ := filepath.Glob(filepath.Join(root, documents["guides"])) // the pattern is valid
 		for _, page := range pages {
 			t.Run(filepath.Base(page), func(t *testing.T) { run(t, bin, readSteps(t, page)...) })
@@ -56,7 +65,7 @@ func TestDocuments(t *testing.T) {
 var documents = map[string]string{"readme": "README.md", "tutorial": "docs/tutorial/*.md", "guides": "docs/guides/*.md"}
 
 // testCommand is the one command that TestDocuments leaves out, since .ci/run runs it.
-const testCommand = "go test work"
+const testCommand = "go test ./..."
 
 // A step is a command with its output, or a file with its contents.
 type step struct{ command, file, text string }
@@ -90,7 +99,7 @@ func readSteps(t *testing.T, pattern string) (steps []step) {
 	return steps
 }
 
-func (s step) run(t *testing.T, root, dir, bin string) {
+func (s step) run(t *testing.T, root, dir, bin string, env []string) {
 	t.Helper()
 	if s.file != "" {
 		if err := os.WriteFile(filepath.Join(dir, s.file), []byte(s.text), 0o644); err != nil {
@@ -104,10 +113,10 @@ func (s step) run(t *testing.T, root, dir, bin string) {
 	t.Log(s.command)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", s.command)
 	cmd.Dir = dir
-	if strings.HasPrefix(s.command, "go run ") || strings.HasPrefix(s.command, "go install ") {
+	if strings.Contains(s.command, " ./cmd/") {
 		cmd.Dir = root
 	}
-	cmd.Env = append(cmd.Environ(), "GOWORK=", "GOBIN="+bin, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+	cmd.Env = slices.Concat(env, []string{"PWD=" + cmd.Dir, "GOBIN=" + bin, "PATH=" + bin + string(os.PathListSeparator) + os.Getenv("PATH")})
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
