@@ -78,8 +78,8 @@ redisson() (
 client_go() (
 	cd "$work" && { [ -d client-go ] || ./locksim init go client-go; } &&
 		cp "$root/adapters/libraries/client-go/main.go" client-go &&
-		GOWORK=off go -C client-go get k8s.io/client-go@v0.38.0 &&
-		GOWORK=off go -C client-go build -mod=mod -o adapter main.go &&
+		go -C client-go get k8s.io/client-go@v0.38.0 &&
+		go -C client-go build -mod=mod -o adapter main.go &&
 		measure "$@" --backend kubernetes
 )
 

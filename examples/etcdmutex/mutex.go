@@ -2,7 +2,7 @@
 // etcd, under partitions, latency and crashes. The code here is what any user of that library
 // writes: a client, a session and the calls. To run mutex_test.go:
 //
-//	GOWORK=off go test -C examples/etcdmutex
+//	go test -C examples/etcdmutex
 package etcdmutex
 
 import (

@@ -2,20 +2,7 @@ module example.com/gotest
 
 go 1.27.0
 
-// Lockproof is not published yet, so each of its modules that testbed needs is replaced.
-replace (
-	github.com/lockproof/lockproof v0.0.0 => ../..
-	github.com/lockproof/lockproof/backends/docstore v0.0.0 => ../../backends/docstore
-	github.com/lockproof/lockproof/backends/dynamodb v0.0.0 => ../../backends/dynamodb
-	github.com/lockproof/lockproof/backends/etcd v0.0.0 => ../../backends/etcd
-	github.com/lockproof/lockproof/backends/kubernetes v0.0.0 => ../../backends/kubernetes
-	github.com/lockproof/lockproof/backends/mongodb v0.0.0 => ../../backends/mongodb
-	github.com/lockproof/lockproof/backends/nats v0.0.0 => ../../backends/nats
-	github.com/lockproof/lockproof/backends/postgres v0.0.0 => ../../backends/postgres
-	github.com/lockproof/lockproof/backends/redis v0.0.0 => ../../backends/redis
-	github.com/lockproof/lockproof/internal/servers v0.0.0 => ../../internal/servers
-	github.com/lockproof/lockproof/testbed v0.0.0 => ../../testbed
-)
+replace github.com/lockproof/lockproof => ../..
 
 // The lock under test.
 replace example.com/ownlock => ../ownlock
@@ -23,7 +10,6 @@ replace example.com/ownlock => ../ownlock
 require (
 	example.com/ownlock v0.0.0
 	github.com/lockproof/lockproof v0.0.0
-	github.com/lockproof/lockproof/testbed v0.0.0
 )
 
 require (
@@ -35,8 +21,6 @@ require (
 	github.com/gofrs/flock v0.13.2 // indirect
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/klauspost/compress v1.21.0 // indirect
-	github.com/lockproof/lockproof/backends/nats v0.0.0 // indirect
-	github.com/lockproof/lockproof/internal/servers v0.0.0 // indirect
 	github.com/mattn/go-runewidth v0.0.35 // indirect
 	github.com/minio/highwayhash v1.0.4 // indirect
 	github.com/nats-io/jwt/v2 v2.9.1 // indirect
@@ -44,7 +28,6 @@ require (
 	github.com/nats-io/nats.go v1.56.0 // indirect
 	github.com/nats-io/nkeys v0.5.1 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
-	go.mongodb.org/mongo-driver/v2 v2.11.0 // indirect
 	golang.org/x/crypto v0.61.0 // indirect
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect

@@ -1,8 +1,8 @@
 // Package gotest runs locks on the ready-made servers of package testbed, from go test in
 // a module of its own:
 //
-//	GOWORK=off go test -C examples/gotest -run TestInProcess
-//	GOWORK=off go test -C examples/gotest -run TestProgram -locktest.probe=acquire/2/delay-request
+//	go test -C examples/gotest -run TestInProcess
+//	go test -C examples/gotest -run TestProgram -locktest.probe=acquire/2/delay-request
 package gotest
 
 import (

@@ -2,7 +2,7 @@ module example.com/natslock
 
 go 1.27.0
 
-replace github.com/lockproof/lockproof v0.0.0 => ../..
+replace github.com/lockproof/lockproof => ../..
 
 require (
 	github.com/lockproof/lockproof v0.0.0
@@ -10,9 +10,9 @@ require (
 )
 
 require (
-	github.com/klauspost/compress v1.20.0 // indirect
-	github.com/nats-io/nkeys v0.4.16 // indirect
+	github.com/klauspost/compress v1.21.0 // indirect
+	github.com/nats-io/nkeys v0.5.1 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
-	golang.org/x/crypto v0.57.0 // indirect
+	golang.org/x/crypto v0.61.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
 )

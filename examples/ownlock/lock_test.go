@@ -7,7 +7,7 @@ import (
 )
 
 // The build tag "bug" selects a Release that deletes another holder's record, which
-// "GOWORK=off go test -tags bug" finds.
+// "go test -tags bug" finds.
 //
 // Clock faults are left out, because a lock that trusts the wall clock cannot survive them.
 func TestOwnLock(t *testing.T) {

@@ -2,14 +2,10 @@ module example.com/singleton
 
 go 1.27.0
 
-replace (
-	github.com/lockproof/lockproof v0.0.0 => ../..
-	github.com/lockproof/lockproof/backends/redis v0.0.0 => ../../backends/redis
-)
+replace github.com/lockproof/lockproof => ../..
 
 require (
 	github.com/lockproof/lockproof v0.0.0
-	github.com/lockproof/lockproof/backends/redis v0.0.0
 	github.com/redis/go-redis/v9 v9.24.1
 )
 

@@ -52,7 +52,7 @@ redbeat)
 	exec locksim probe "$@" --backend redis --work 'Sending due task' -- celery --app beat beat --scheduler redbeat.RedBeatScheduler --loglevel info
 	;;
 election)
-	GOWORK=off go build -C "$here" -o "$cache/election" .
+	go build -C "$here" -o "$cache/election" .
 	exec locksim probe "$@" --backend redis --ttl 3s --work '^tick' -- "$cache/election"
 	;;
 kube-scheduler)

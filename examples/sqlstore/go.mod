@@ -3,7 +3,7 @@ module example.com/sqlstore
 go 1.27.0
 
 // Lockproof is not published yet.
-replace github.com/lockproof/lockproof v0.0.0 => ../..
+replace github.com/lockproof/lockproof => ../..
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0

@@ -24,7 +24,7 @@ from urllib.parse import urlsplit
 HERE = Path(__file__).resolve().parent
 TIMEOUT = 40  # seconds, many times each lease
 FLUSH = 'redis-cli -u "$REDIS_URL" flushdb'
-ASYNQ = f"GOWORK=off go run -C {shlex.quote(str(HERE / 'asynq'))} ."
+ASYNQ = f"go run -C {shlex.quote(str(HERE / 'asynq'))} ."
 QUEUES = {  # the server's variable, and the commands for setup, load and work
     "asynq": ("REDIS_URL", FLUSH, f"{ASYNQ} load", f"{ASYNQ} work"),
     "celery": ("REDIS_URL", FLUSH, "python3 -m tasks",

@@ -36,7 +36,7 @@ from_npm() {
 }
 
 from_go() {
-	GOWORK=off go build -C "$src" -buildvcs=false -o "$dir/$name" .
+	go build -C "$src" -buildvcs=false -o "$dir/$name" .
 	PATH=$dir:$PATH
 }
 

@@ -142,7 +142,6 @@ func prepare(t *testing.T, root string) {
 	bin, err := filepath.Abs(*binaries)
 	must(t, err)
 	t.Setenv("PATH", strings.Join([]string{bin, filepath.Join(root, "venv", "bin"), os.Getenv("PATH")}, string(os.PathListSeparator)))
-	t.Setenv("GOWORK", "off")
 }
 
 // copyWithKits replaces the directory work by a copy of folder, and adds the adapter kits for Python and Node.

@@ -78,15 +78,15 @@ var (
 	}
 	goModules = &registry{
 		name: "Go", language: "Go", kit: "go/lockproof/lockproof.go", adapter: "main.go", pin: "@",
-		script: []string{"env", "GOWORK=off", "go", "run", "-mod=mod"},
+		script: []string{"go", "run", "-mod=mod"},
 		fetch: func(ctx context.Context, dir string, packages []string) error {
-			if _, err := output(ctx, dir, "env", "GOWORK=off", "go", "mod", "init", "adapter"); err != nil {
+			if _, err := output(ctx, dir, "go", "mod", "init", "adapter"); err != nil {
 				return err
 			}
-			_, err := output(ctx, dir, append([]string{"env", "GOWORK=off", "go", "get"}, packages...)...)
+			_, err := output(ctx, dir, append([]string{"go", "get"}, packages...)...)
 			return err
 		},
-		build: []string{"env", "GOWORK=off", "go", "build", "-mod=mod", "-o", "adapter", "main.go"},
+		build: []string{"go", "build", "-mod=mod", "-o", "adapter", "main.go"},
 		command: func(_ context.Context, dir string) ([]string, error) {
 			return []string{filepath.Join(dir, "adapter")}, nil
 		},

@@ -3,7 +3,7 @@
 // Command confirm shows, without Lockproof and without a wrong clock, that Vault's lock on
 // DynamoDB can be taken back by a process that has released it:
 //
-//	GOWORK=off go run -C examples/vaultlock ./confirm http://127.0.0.1:8000
+//	go run -C examples/vaultlock ./confirm http://127.0.0.1:8000
 //
 // The argument is the address of DynamoDB Local. Process A takes some locks, releases them and
 // is paused. B takes them and is killed. When B's leases have expired, A resumes. A lease later, C

@@ -28,9 +28,8 @@ func TestBSON(t *testing.T) {
 }
 
 func FuzzBSON(f *testing.F) {
-	for n := range len(everyType) {
-		f.Add([]byte(everyType[:n+1]), "ok")
-	}
+	f.Add([]byte(everyType), "ok")
+	f.Add([]byte(everyType[:20]), "d")
 	f.Fuzz(func(t *testing.T, data []byte, name string) {
 		field := bsonValue{bsonTypeDocument, data}.get(name)
 		if field.text() != "" && field.number() != 0 || len(field.get(name).data) > len(field.data) {
