@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/iotest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/text/encoding/unicode"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
@@ -24,8 +26,8 @@ func TestReadErrors(t *testing.T) {
 		{"empty", "", "line 1: empty: no header"},
 		{"not JSON", "at,client\n", "line 1: not a header"},
 		{"another version", `{"schema":"lockproof.history/v1"}` + "\n", `line 1: schema "lockproof.history/v1" is not supported; this version reads "lockproof.history/v2"`},
-		{"no schema", `{"ttl":"1s"}` + "\n", `line 1: schema "" is not supported`},
-		{"unknown parameter", `{"schema":"lockproof.history/v2","lease":"1s"}` + "\n", `line 1: json: unknown field "lease"`},
+		{"no schema", `{"ttl":"1s"}` + "\n", `line 1: not a header: the first line needs "schema":"lockproof.history/v2"`},
+		{"unknown parameter", `{"schema":"lockproof.history/v2","lease":"1s"}` + "\n", `line 1: unknown field "lease"`},
 		{"invalid duration", `{"schema":"lockproof.history/v2","ttl":"soon"}` + "\n", "line 1: "},
 		{"negative ttl", `{"schema":"lockproof.history/v2","ttl":"-1s"}` + "\n", "line 1: ttl -1s is out of range"},
 		{"bound overflows", `{"schema":"lockproof.history/v2","ttl":"87600h","liveness_ttls":999999}` + "\n", "line 1: liveness_ttls 999999 is out of range"},
@@ -33,33 +35,46 @@ func TestReadErrors(t *testing.T) {
 		{"truncated inside a line", minimalHeader + event[:30], "line 2: truncated: the file ends inside a line"},
 		{"truncated between lines", `{"schema":"lockproof.history/v2","events":3}` + "\n" + event + "\n", "line 2: truncated: the header declares 3 events, but the file ends after 1"},
 		{"more than announced", `{"schema":"lockproof.history/v2","events":0}` + "\n" + event + "\n", "the header declares 0 events, but the file has 1"},
-		{"blank line", minimalHeader + "\n", "line 2: not a complete JSON object"},
-		{"unknown field", minimalHeader + `{"at":1,"op":"acquire","phase":"invoke","lock":"a","color":"red"}` + "\n", `line 2: json: unknown field "color"`},
-		{"unknown op", minimalHeader + event + "\n" + strings.Replace(event, "acquire", "steal", 1) + "\n", `line 3: unknown op "steal"`},
-		{"unknown phase", minimalHeader + strings.Replace(event, "invoke", "begin", 1) + "\n", `line 2: unknown phase "begin"`},
-		{"unknown mode", minimalHeader + strings.Replace(event, `"lock"`, `"mode":"upgrade","lock"`, 1) + "\n", `line 2: unknown mode "upgrade"`},
+		{"only blank lines", "\n \r\n", "line 1: empty: no header"},
+		{"truncated header", minimalHeader[:20], "line 1: not a header: truncated"},
+		{"truncated before a line break", minimalHeader + "\n" + event[:30] + "\n", "line 3: not a complete JSON object: it is truncated"},
+		{"truncated at the end of a line", `{"schema":"lockproof.history/v2","events":2}` + "\n" + event, "line 2: truncated: the header declares 2"},
+		{"negative number of events", `{"schema":"lockproof.history/v2","events":-1}`, "line 1: events -1 is out of range"},
+		{"surplus event after a blank line", `{"schema":"lockproof.history/v2","events":0}` + "\n\n" + event, "line 3: the header declares 0"},
+		{"two histories", minimalHeader + minimalHeader, `line 2: unknown field "schema"; a file has only one header`},
+		{"ttl is a number", `{"schema":"lockproof.history/v2","ttl":10}`, "line 1: ttl must be a string, not a number"},
+		{"null in a list", `{"schema":"lockproof.history/v2","lost_writes":[null]}`, "line 1: lost_writes.0: null is allowed only"},
+		{"nanoseconds since the epoch", minimalHeader + strings.Replace(event, ":1,", ":1799500000000001200,", 1), "not since the epoch"},
+		{"the same as a float", minimalHeader + strings.Replace(event, ":1,", ":1.7995e+18,", 1), "not since the epoch"},
+		{"seconds since the epoch", minimalHeader + strings.Replace(event, ":1,", ":1799500000.25,", 1), "line 2: at: 1799500000.25 is not a whole number; times are nanoseconds"},
+		{"no op", minimalHeader + strings.Replace(event, `"acquire"`, "null", 1), "line 2: op is missing"},
+		{"no phase", minimalHeader + strings.Replace(event, `"invoke"`, "null", 1), "line 2: phase is missing"},
+		{"unknown field", minimalHeader + `{"at":1,"op":"acquire","phase":"invoke","lock":"a","color":"red"}` + "\n", `line 2: unknown field "color"`},
+		{"unknown op", minimalHeader + event + "\n" + strings.Replace(event, "acquire", "steal", 1) + "\n", `line 3: op: unknown op "steal"`},
+		{"unknown phase", minimalHeader + strings.Replace(event, "invoke", "begin", 1) + "\n", `line 2: phase: unknown phase "begin"`},
+		{"unknown mode", minimalHeader + strings.Replace(event, `"lock"`, `"mode":"upgrade","lock"`, 1) + "\n", `line 2: mode: unknown mode "upgrade"`},
 		{"negative time", minimalHeader + strings.Replace(event, `"at":1`, `"at":-1`, 1) + "\n", "line 2: time -1 is out of range"},
 		{"time too large", minimalHeader + strings.Replace(event, `"at":1`, `"at":9000000000000000000`, 1) + "\n", "line 2: time 9000000000000000000 is out of range"},
 		{"client too large", minimalHeader + strings.Replace(event, `"client":0`, `"client":99999999`, 1) + "\n", "line 2: client 99999999 is out of range"},
-		{"time is text", minimalHeader + strings.Replace(event, `"at":1`, `"at":"1"`, 1) + "\n", "line 2: at has the wrong type: string"},
-		{"two values", minimalHeader + event + event + "\n", "line 2: more than one JSON value"},
+		{"time is text", minimalHeader + strings.Replace(event, `"at":1`, `"at":"1"`, 1) + "\n", "line 2: at must be a number, not a string"},
+		{"two values", minimalHeader + event + event + "\n", "line 2: not valid JSON: invalid character '{' after top-level value"},
 		{"no lock", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":""`, 1) + "\n", "line 2: lock is missing"},
 		{"grant on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"grant":1,"lock"`, 1) + "\n", "line 2: acquire invoke with grant 1"},
 		{"holder on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"holder":1,"lock"`, 1) + "\n", "line 2: acquire invoke: holder must not be set"},
 		{"no time", minimalHeader + strings.Replace(event, `"at":1,`, "", 1) + "\n", "line 2: at is missing"},
-		{"null time", minimalHeader + strings.Replace(event, `"at":1`, `"at":null`, 1) + "\n", "line 2: null is not allowed"},
+		{"null time", minimalHeader + strings.Replace(event, `"at":1`, `"at":null`, 1) + "\n", "line 2: at is missing"},
 		{"no client", minimalHeader + strings.Replace(event, `"client":0,`, "", 1) + "\n", "line 2: client is missing"},
 		{"no process", minimalHeader + strings.Replace(event, `"process":0,`, "", 1) + "\n", "line 2: process is missing"},
-		{"duplicate key", minimalHeader + strings.Replace(event, `"client":0`, `"client":0,"client":1`, 1) + "\n", `line 2: duplicate key "client"`},
-		{"duplicate key in another case", minimalHeader + strings.Replace(event, `"at":1`, `"at":1,"AT":2`, 1) + "\n", `line 2: duplicate key "AT"`},
-		{"duplicate parameter", `{"schema":"lockproof.history/v2","ttl":"1s","ttl":"2s"}` + "\n", `line 1: duplicate key "ttl"`},
-		{"duplicate nested key", `{"schema":"lockproof.history/v2","paused":[{"client":0,"from":"1s","from":"2s","to":"3s"}]}` + "\n", `line 1: duplicate key "from"`},
+		{"duplicate key", minimalHeader + strings.Replace(event, `"client":0`, `"client":0,"client":1`, 1) + "\n", `line 2: duplicate field "client"`},
+		{"duplicate key in another case", minimalHeader + strings.Replace(event, `"at":1`, `"at":1,"AT":2`, 1) + "\n", `line 2: duplicate field "AT"`},
+		{"duplicate parameter", `{"schema":"lockproof.history/v2","ttl":"1s","ttl":"2s"}` + "\n", `duplicate field "ttl"`},
+		{"duplicate nested key", `{"schema":"lockproof.history/v2","paused":[{"client":0,"from":"1s","from":"2s","to":"3s"}]}` + "\n", `duplicate field "paused.0.from"`},
 		{"end before the last event", `{"schema":"lockproof.history/v2","end":"1ns"}` + "\n" + event + "\n" + strings.Replace(event, `"at":1,"client":0,"process":0`, `"at":2,"client":1,"process":1`, 1) + "\n",
 			"line 3: the event is at 2ns, after the end of the run in the header, 1ns"},
 		{"lock is not UTF-8", minimalHeader + event + "\n" + strings.Replace(event, `"lock":"a"`, "\"lock\":\"a\xff\"", 1) + "\n", `line 3: lock name is not UTF-8`},
 		{"lock has a lone surrogate", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"a\ud800"`, 1) + "\n", `line 2: lock name is not UTF-8`},
 		{"surrogates in the wrong order", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"\udc00\ud800"`, 1) + "\n", "line 2: lock name is not UTF-8"},
-		{"unknown proof", `{"schema":"lockproof.history/v2","promises":{"release":"maybe"}}` + "\n", `line 1: unknown release proof "maybe"`},
+		{"unknown proof", `{"schema":"lockproof.history/v2","promises":{"release":"maybe"}}` + "\n", `line 1: promises.release: unknown release proof "maybe"`},
 		{"negative promise", `{"schema":"lockproof.history/v2","promises":{"release":"held","shortest_hold":"-1s"}}` + "\n", "line 1: promises: shortest_hold -1s is out of range"},
 		{"stall ends before it starts", `{"schema":"lockproof.history/v2","stalls":[{"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid stall: 2s to 1s"},
 		{"line too long", minimalHeader + `{"detail":"` + strings.Repeat("x", 1<<20) + `"}` + "\n", "line 2: longer than 1048576 bytes"},
@@ -83,11 +98,10 @@ func TestReadLimits(t *testing.T) {
 		header(`"events":2`) + tamper:                                      "line 2: truncated",
 		header(`"clients":-1`):                                             "line 1: clients",
 		header(`"stalls":[{"to":"1s"},{"to":"1s"}],"ttl":"1s","end":"1s"`): "",
-		header(`"stalls":[{"to":"1s","TO":"1s"}]`):                         "duplicate key",
-		header(`"stalls":[],"promises":{},"stalls":[]`):                    "duplicate key",
+		header(`"stalls":[{"to":"1s","TO":"1s"}]`):                         "duplicate field",
+		header(`"stalls":[],"promises":{},"stalls":[]`):                    "duplicate field",
 		minimalHeader + tamper + "{":                                       "line 3: truncated",
 		minimalHeader + "{\n":                                              "line 2: not a complete",
-		minimalHeader + "\n":                                               "line 2: not a complete",
 		with(`"a","client":0`):                                             "process is missing",
 		with(`"a","process":0`):                                            "client is missing",
 		with(`"a","mode":"any"`):                                           "unknown mode",
@@ -96,7 +110,7 @@ func TestReadLimits(t *testing.T) {
 		minimalHeader + pause:                                              "",
 		minimalHeader + strings.Replace(pause, "c0", "c1", 1):              "not the target",
 		minimalHeader + strings.Replace(pause, "pause c0", "", 1):          "fault is missing",
-		with(`7`):                                          "lock has the wrong type",
+		with(`7`):                                          "lock must be a string",
 		with(`"\\ud800\n\ud83d\ude00\td800"`):              "",
 		with(`"\ud83d\ude00\ud800"`):                       "not UTF-8",
 		with(`"\ud83dxude00"`):                             "not UTF-8",
@@ -120,6 +134,47 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 	}
 	if diff := cmp.Diff(h, got); diff != "" {
 		t.Fatal(diff)
+	}
+}
+
+func TestReadOtherForms(t *testing.T) {
+	const plain = `{"schema":"lockproof.history/v2","ttl":"10s","clients":2,"events":2}
+{"at":1200,"client":1,"process":1,"op":"acquire","phase":"invoke","lock":"é"}
+{"at":5300,"client":1,"process":1,"op":"acquire","phase":"ok","lock":"é","grant":1,"token":33}
+`
+	wantParams, wantEvents, err := history.Read(strings.NewReader(plain))
+	if err != nil || len(wantEvents) != 2 {
+		t.Fatal(wantEvents, err)
+	}
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"byte order mark":  "\uFEFF" + plain,
+		"UTF-16":           utf16,
+		"CRLF":             strings.ReplaceAll(plain, "\n", "\r\n"),
+		"blank lines":      "\n" + strings.ReplaceAll(plain, "\n", "\n \t\n"),
+		"no final newline": strings.TrimSpace(plain),
+		"floats":           regexp.MustCompile(`:\d+`).ReplaceAllString(plain, "${0}.0"),
+		"exponent":         strings.Replace(plain, "1200", "1.2e3", 1),
+		"capitals":         strings.ReplaceAll(plain, `"client"`, `"Client"`),
+		"null in events":   strings.ReplaceAll(plain, `"op"`, `"detail":null,"holder":null,"mode":null,"ttl":null,"fault":null,"try":null,"op"`),
+		"null in header":   strings.Replace(plain, `"ttl"`, `"promises":null,"oracle":null,"profile":null,"end":null,"paused":null,"ttl"`, 1),
+	} {
+		p, h, err := history.Read(strings.NewReader(text))
+		if diff := cmp.Diff(wantParams, p) + cmp.Diff(wantEvents, h); err != nil || diff != "" {
+			t.Errorf("%s: error %v\n%s", name, err, diff)
+		}
+	}
+}
+
+func TestReadNoticesEveryCutOfACountedHistory(t *testing.T) {
+	whole := strings.TrimSpace(historytest.Encode(historytest.Parse("acquire c0 1-2")))
+	for n := 1; n < len(whole); n++ {
+		if _, _, err := history.Read(strings.NewReader(whole[:n])); err == nil || !strings.Contains(err.Error(), "truncated") {
+			t.Errorf("%s: error %v", whole[:n], err)
+		}
 	}
 }
 

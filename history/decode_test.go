@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/textfile"
 )
 
 func TestEveryFieldSurvivesJSON(t *testing.T) {
@@ -26,18 +27,19 @@ func TestEveryFieldSurvivesJSON(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := unmarshalStrict(line, &got); err != nil || !reflect.DeepEqual(got, want) {
+	if err := textfile.Unmarshal(line, &got); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%s: %#v, error %v", line, got, err)
 	}
 }
 
 func TestReadLongLine(t *testing.T) {
-	line := strings.Repeat("x", maxLine-1) + "\n"
-	if got, err := readLine(bufio.NewReaderSize(strings.NewReader(line), maxLine)); err != nil || string(got) != line {
+	line := strings.Repeat("x", maxLine-1)
+	longest := lineReader{text: bufio.NewReaderSize(strings.NewReader(line+"\n"), maxLine)}
+	if got, err := longest.next(); err != nil || string(got) != line {
 		t.Errorf("read %d of %d bytes, error %v", len(got), len(line), err)
 	}
 	endless := strings.NewReader(strings.Repeat("x", 2*maxLine))
-	if _, err := readLine(bufio.NewReaderSize(endless, maxLine)); err == nil || endless.Len() == 0 {
+	if _, err := (&lineReader{text: bufio.NewReaderSize(endless, maxLine)}).next(); err == nil || endless.Len() == 0 {
 		t.Errorf("error %v with %d bytes left", err, endless.Len())
 	}
 }

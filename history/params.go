@@ -5,11 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/textfile"
 )
 
 // AllClients is the Client of an Interval that applies to every client.
@@ -200,7 +203,7 @@ func (p Params) MarshalJSON() ([]byte, error) { return json.Marshal(textual(&p))
 
 // UnmarshalJSON sets the fields that b has, in the form of MarshalJSON, and validates the result.
 func (p *Params) UnmarshalJSON(b []byte) error {
-	_, err := unmarshalStrict(b, textual(p))
+	err := textfile.Unmarshal(b, textual(p))
 	return cmp.Or(err, p.Validate())
 }
 
@@ -213,10 +216,10 @@ func (p *Params) UnmarshalJSON(b []byte) error {
 func (p *Params) Set(name, value string) error {
 	// Build a JSON object that has only this field, and decode it into a copy of p.
 	text := value
-	if !json.Valid([]byte(value)) || strings.ContainsAny(value, "[{") { // neither a number nor a boolean
+	if !json.Valid([]byte(value)) || strings.ContainsAny(value, "[{n") { // neither a number nor a boolean
 		text = strconv.Quote(value)
 	}
-	if key, ok := oracleKey(name); ok {
+	if key, ok := strings.CutPrefix(name, "oracle."); ok {
 		return p.setOracle(key, json.RawMessage(text))
 	}
 	for _, key := range slices.Backward(strings.Split(name, ".")) {
@@ -254,4 +257,20 @@ func (p *Params) Set(name, value string) error {
 	}
 	*p = changed
 	return nil
+}
+
+// setOracle sets one key in p.Oracle, and keeps the others. The checker validates the result.
+func (p *Params) setOracle(key string, value json.RawMessage) error {
+	var oracle map[string]json.RawMessage
+	if len(p.Oracle) > 0 && json.Unmarshal(p.Oracle, &oracle) != nil {
+		return errors.New("oracle is not a JSON object")
+	}
+	changed := map[string]json.RawMessage{}
+	maps.Copy(changed, oracle)
+	changed[key] = value
+	text, err := json.Marshal(changed)
+	if err == nil {
+		p.Oracle = text
+	}
+	return err
 }

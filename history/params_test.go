@@ -94,7 +94,9 @@ func TestSetErrors(t *testing.T) {
 		{"tt", "10s", `unknown field "tt"`},
 		{"ttl", "10", "ttl=10"},
 		{"ttl", "-1s", "out of range"},
-		{"promises.magic", "true", `unknown field "magic"`},
+		{"promises.magic", "true", `unknown field "promises.magic"`},
+		{"promises.hand_off", "2s", "unknown field"},
+		{"ttl", "null", "ttl=null"},
 		{"promises", "all", "promises=all"},
 		{"promises.tokens", "perhaps", "promises.tokens=perhaps"},
 		{"promises.release", "sure", "must be one of nothing, gone, held"},
@@ -182,7 +184,7 @@ func TestPromisesString(t *testing.T) {
 
 func TestSetKeepsOtherKeysOfOracle(t *testing.T) {
 	p := history.Params{Oracle: json.RawMessage(`{"exact":true,"hand_off":"1s"}`)}
-	err := errors.Join(p.Set("promises.hand_off", "2s"), p.Set("oracle.wait_grants", "3"))
+	err := errors.Join(p.Set("oracle.hand_off", "2s"), p.Set("oracle.wait_grants", "3"))
 	if want := `{"exact":true,"hand_off":"2s","wait_grants":3}`; err != nil || string(p.Oracle) != want {
 		t.Errorf("got %s, error %v; want %s", p.Oracle, err, want)
 	}

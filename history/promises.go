@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/textfile"
 )
 
 // ReleaseProof is what a successful release proves.
@@ -114,7 +115,7 @@ func (p Promises) MarshalJSON() ([]byte, error) { return json.Marshal(textual(&p
 // UnmarshalJSON reads what MarshalJSON writes, and validates it.
 func (p *Promises) UnmarshalJSON(b []byte) error {
 	*p = Promises{}
-	_, err := unmarshalStrict(b, textual(p))
+	err := textfile.Unmarshal(b, textual(p))
 	return cmp.Or(err, p.Validate())
 }
 

@@ -2,10 +2,8 @@ package history
 
 import (
 	"encoding/json"
-	"errors"
-	"maps"
-	"slices"
-	"strings"
+
+	"github.com/lockproof/lockproof/internal/textfile"
 )
 
 // formerPromises are the keys that earlier versions wrote under "promises" for the reference lock, and
@@ -21,7 +19,7 @@ var formerPromises = []string{
 // verdict. It returns the line itself if it has none of them, or is invalid.
 func upgradeHeader(line []byte) []byte {
 	var head, promises map[string]json.RawMessage
-	if _, err := unmarshalStrict(line, &head); err != nil || json.Unmarshal(head["promises"], &promises) != nil {
+	if textfile.Unmarshal(line, &head) != nil || json.Unmarshal(head["promises"], &promises) != nil {
 		return line
 	}
 	oracle := map[string]json.RawMessage{}
@@ -39,27 +37,4 @@ func upgradeHeader(line []byte) []byte {
 	head["oracle"], _ = json.Marshal(oracle)
 	line, _ = json.Marshal(head)
 	return line
-}
-
-// oracleKey returns the key in Params.Oracle that a name for Params.Set stands for, if any. Such a name is
-// "oracle.KEY" or, as in earlier versions, "promises.KEY".
-func oracleKey(name string) (key string, ok bool) {
-	section, key, ok := strings.Cut(name, ".")
-	return key, ok && (section == "oracle" || section == "promises" && slices.Contains(formerPromises, key))
-}
-
-// setOracle sets one key in p.Oracle, and keeps the others. The checker validates the result.
-func (p *Params) setOracle(key string, value json.RawMessage) error {
-	var oracle map[string]json.RawMessage
-	if len(p.Oracle) > 0 && json.Unmarshal(p.Oracle, &oracle) != nil {
-		return errors.New("oracle is not a JSON object")
-	}
-	changed := map[string]json.RawMessage{}
-	maps.Copy(changed, oracle)
-	changed[key] = value
-	text, err := json.Marshal(changed)
-	if err == nil {
-		p.Oracle = text
-	}
-	return err
 }

@@ -231,13 +231,13 @@ func TestUnfencedEffectIsInformational(t *testing.T) {
 
 func TestMalformedHistories(t *testing.T) {
 	reasons := map[string]string{
-		"malformed-time-runs-backwards":            "event 1 (line 3 of its file: 4s c0 acquire ok): time goes backwards: the previous event is at 5s",
+		"malformed-time-runs-backwards":            "event 1 (4s c0 acquire ok): time goes backwards: the previous event is at 5s",
 		"malformed-ok-without-invoke":              "process 0 has no open acquire",
 		"malformed-two-open-acquires":              "process 0 already has an open acquire",
 		"malformed-grant-made-twice":               "grant 1 already exists",
 		"malformed-unknown-grant":                  "grant 2 is unknown",
 		"malformed-grant-of-another-client":        "grant 1 belongs to c0",
-		"malformed-grant-of-another-lock":          "grant 1 is of lock a",
+		"malformed-grant-of-another-lock":          "grant 1 is of lock \"a\", not of \"b\"",
 		"malformed-after-crash":                    "process 0 has crashed",
 		"malformed-after-crash-of-another-process": "process 1 has crashed",
 		"malformed-after-indefinite-acquire":       "process 0 ended with an info",

@@ -38,5 +38,5 @@ func ExampleCheck() {
 func ExampleValidate() {
 	h := history.Events{{At: 5, Op: history.OpAcquire, Phase: history.OK, Lock: "a", Grant: 1}}
 	fmt.Println(linearizability.Validate(history.Params{}, h))
-	// Output: event 0 (line 2 of its file: 5ns c0 acquire ok): process 0 has no open acquire
+	// Output: event 0 (5ns c0 acquire ok): process 0 has no open acquire
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/textfile"
 )
 
 // maxCount bounds the counts of [Guarantees], so that their sums cannot overflow.
@@ -40,7 +41,7 @@ func Decode(text json.RawMessage) (g Guarantees, err error) {
 	}
 	for field, value := range reflect.ValueOf(&g).Elem().Fields() {
 		key := field.Tag.Get("json")
-		if given, ok := object[key]; ok && (json.Unmarshal(given, pointerTo(value)) != nil || !inRange(value)) {
+		if given, ok := object[key]; ok && string(given) != "null" && (textfile.Unmarshal(given, pointerTo(value)) != nil || !inRange(value)) {
 			return Guarantees{}, fmt.Errorf("oracle: invalid %s %s", key, given)
 		}
 		delete(object, key)

@@ -39,7 +39,7 @@ var layers = []layer{
 	{dir: "internal/wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"fault", "internal"}},
 	{dir: "history/worklog", only: []string{"fault", "history"}},
-	{dir: "internal/oracle", only: []string{"history"}},
+	{dir: "internal/oracle", only: []string{"history", "internal/textfile"}},
 	{dir: "internal/historytest", only: []string{"fault", "history", "internal/oracle"}},
 	{dir: "linearizability/limits", only: []string{"history"}},
 	{dir: "linearizability/verdict", only: []string{"internal", "history"}},
@@ -52,7 +52,7 @@ var layers = []layer{
 	{dir: "internal/workload/timing", only: []string{}},
 	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
 	{dir: "internal/executor/script", only: []string{"fault", "history", "internal/workload/timing"}},
-	{dir: "internal/executor/scenario", only: []string{"lock", "fault", "history", "internal/oracle", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor/script"}},
+	{dir: "internal/executor/scenario", only: []string{"internal/textfile", "lock", "fault", "history", "internal/oracle", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor/script"}},
 	{dir: "internal/executor/backend"},
 	{dir: "internal/executor/world"},
 	{dir: "internal/executor/call", only: []string{"lock", "history", "locktest/subject", "internal/subjects", "sim", "internal/executor"}},

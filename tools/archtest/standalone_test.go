@@ -11,15 +11,16 @@ import (
 var standalone = []string{"fault", "history", "sim", "linearizability"}
 
 // checkStandalone reports the imports from the harness, which is all of internal/, in a standalone
-// tree. There are two exceptions. internal/humanize only formats numbers and text. internal/oracle is
-// data that the checker shares with the harness, and must not be public.
+// tree. There are three exceptions. internal/humanize only formats numbers and text, and
+// internal/textfile only decodes them. internal/oracle is data that the checker shares with the
+// harness, and must not be public.
 func checkStandalone(s *source) (found []string) {
 	if !s.inDirs(standalone...) || s.isTest() {
 		return nil
 	}
 	for _, spec := range s.tree.Imports {
 		dir, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module+"/")
-		if ours && within(dir, "internal") && dir != "internal/humanize" && dir != "internal/oracle" {
+		if ours && within(dir, "internal") && dir != "internal/humanize" && dir != "internal/textfile" && dir != "internal/oracle" {
 			found = append(found, s.at(spec, "%s must import nothing of the harness, such as %s", s.dir(), dir))
 		}
 	}

@@ -103,7 +103,7 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 	}
 	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	if r.Verdict.Malformed != "" {
-		return report.Section{}, fmt.Errorf("%s: %s", path, eventsToLines(r.Verdict.Malformed))
+		return report.Section{}, fmt.Errorf("%s: %s", path, read.eventsToLines(r.Verdict.Malformed))
 	}
 	if ctx.Err() != nil {
 		if r.Verdict.Verdict != verdict.Violation {
@@ -149,20 +149,21 @@ func checkOneRun(dir string) error {
 // eventNumber matches the zero-based event indexes in validation errors.
 var eventNumber = regexp.MustCompile(`\bevent (\d+)\b`)
 
-// eventsToLines replaces event indexes with line numbers; the header is line 1.
-func eventsToLines(text string) string {
+// eventsToLines replaces event indexes with the numbers of their lines in f.
+func (f historyFile) eventsToLines(text string) string {
 	return eventNumber.ReplaceAllStringFunc(text, func(found string) string {
 		n, err := strconv.Atoi(strings.TrimPrefix(found, "event "))
-		if err != nil {
+		if err != nil || n >= len(f.lines) {
 			return found
 		}
-		return "line " + strconv.Itoa(n+2)
+		return "line " + strconv.Itoa(f.lines[n])
 	})
 }
 
 type historyFile struct {
 	params history.Params
 	events history.Events
+	lines  []int // the line number of each event
 }
 
 // jepsenStart matches the start of a history of Jepsen: after any comments and brackets, a map
@@ -186,6 +187,6 @@ func readHistoryFile(r io.Reader) (f historyFile, err error) {
 	if jepsenStart.Match(begin) {
 		return f, errors.New("check cannot read EDN or Jepsen histories; convert it to the format in docs/reference/histories.md")
 	}
-	f.params, f.events, err = history.Read(in)
+	f.params, f.events, f.lines, err = history.ReadNumbered(in)
 	return f, err
 }

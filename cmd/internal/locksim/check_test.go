@@ -56,6 +56,8 @@ func TestCheckReadsHistory(t *testing.T) {
 		{"cut.jsonl.gz", gzipped(t, good)[:900], 0, "cut.jsonl.gz: history line"},
 		{"events.jsonl", strings.Replace(good, `"ttl"`, `"events":900,"ttl"`, 1), 0, "declares 900 events"},
 		{"malformed.jsonl", good + strings.Replace(second, "201", "200", 1), 0, "malformed.jsonl: line 805"},
+		{"spaced.jsonl", good + "\n\n" + strings.Replace(second, "201", "200", 1), 0, "spaced.jsonl: line 807 (900"},
+		{"names.jsonl", good + strings.Replace(second, `"a"`, `"A"`, 1), 0, `no open acquire of lock "a", but one of "A"`},
 	} {
 		write(t, c.name, c.content)
 		section, err := checkHistory(t.Context(), c.name, []string{"promises.tokens=false"})

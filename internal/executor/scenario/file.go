@@ -1,11 +1,12 @@
 package scenario
 
 import (
-	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/textfile"
 )
 
 // Encode returns s as indented JSON, which is the format of a scenario file.
@@ -14,26 +15,26 @@ func (s Scenario) Encode() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// Decode parses a scenario file, and checks the result with [Scenario.Validate]. An unknown field
-// is an error. Older files have no field "kind". For those, Decode works out Scenario.Kind from the
-// fields Probe and Application.
-func Decode(b []byte) (Scenario, error) {
-	// Read the schema by itself first, so that a file of another version is reported as such, and
-	// not as having an unknown field.
+// Decode parses a scenario file, and checks the result with [Scenario.Validate]. An unknown or
+// repeated field is an error. Older files have no field "kind". For those, Decode works out
+// Scenario.Kind from the fields Probe and Application.
+func Decode(file []byte) (Scenario, error) {
+	text, err := textfile.Text(file)
+	if err != nil {
+		return Scenario{}, fmt.Errorf("scenario: %w", err)
+	}
 	var head struct {
 		Schema string `json:"schema"`
 	}
-	if err := json.Unmarshal(b, &head); err != nil {
-		return Scenario{}, fmt.Errorf("scenario is not valid JSON: %w", err)
+	if err := textfile.Peek(text, &head); err != nil {
+		return Scenario{}, lineError(err)
 	}
 	if head.Schema != Schema {
 		return Scenario{}, fmt.Errorf("scenario has schema %q; this version reads %q", head.Schema, Schema)
 	}
 	var s Scenario
-	dec := json.NewDecoder(bytes.NewReader(b))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(&s); err != nil {
-		return Scenario{}, fmt.Errorf("scenario: %w", err)
+	if err := textfile.Unmarshal(text, &s); err != nil {
+		return Scenario{}, lineError(err)
 	}
 	switch {
 	case s.Kind != "":
@@ -43,6 +44,14 @@ func Decode(b []byte) (Scenario, error) {
 		s.Kind = history.KindRandom
 	}
 	return s, s.Validate()
+}
+
+// lineError adds the line to an error in the JSON of a scenario.
+func lineError(err error) error {
+	if bad, ok := errors.AsType[*textfile.Error](err); ok {
+		return fmt.Errorf("scenario line %d: %w", bad.Line, err)
+	}
+	return fmt.Errorf("scenario: %w", err)
 }
 
 // impliedProbeKind returns the kind of a probe whose file was written before scenarios stated their

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -195,8 +196,10 @@ func TestDecodeErrors(t *testing.T) {
 		"empty":           {"", "not valid JSON"},
 		"truncated":       {string(whole[:len(whole)/2]), "not valid JSON"},
 		"not JSON":        {"seed: 1\n", "not valid JSON"},
-		"an array":        {"[]", "not valid JSON"},
-		"null":            {"null", `schema ""`},
+		"an array":        {"[]", "must be an object, not a list"},
+		"null":            {"null", "null is allowed only"},
+		"repeated field":  {edited(`"kind"`, `"schema": "x", "kind"`), `line 3: duplicate field "schema"`},
+		"rounded seed":    {edited(`"seed": 3`, `"seed": 1.2345678901234567e+18`), "may have been rounded"},
 		"no schema":       {"{}", `schema ""`},
 		"another version": {edited("scenario/v1", "scenario/v2"), "lockproof.scenario/v1"},
 		"a history":       {`{"schema":"lockproof.history/v2"}`, "lockproof.history/v2"},
@@ -210,6 +213,26 @@ func TestDecodeErrors(t *testing.T) {
 		_, err := scenario.Decode([]byte(c.text))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: error %v, want one with %q", name, err, c.want)
+		}
+	}
+}
+
+func TestDecodeOtherForms(t *testing.T) {
+	want := fixture.Draw(t, fixture.Short(t, reference.Name, "all"), 3)
+	file, err := want.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain := string(file)
+	for name, text := range map[string]string{
+		"byte order mark":      "\uFEFF" + plain,
+		"CRLF and blank lines": strings.ReplaceAll(strings.TrimSpace(plain), "\n", "\r\n\r\n"),
+		"floats":               regexp.MustCompile(`": \d+`).ReplaceAllString(plain, "${0}.0"),
+		"null":                 strings.Replace(plain, "{", `{"probe": null, "other_subject": null,`, 1),
+	} {
+		got, err := scenario.Decode([]byte(text))
+		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+			t.Errorf("%s: error %v\n%s", name, err, diff)
 		}
 	}
 }

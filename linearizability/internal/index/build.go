@@ -71,9 +71,7 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 	for i := range h {
 		e := &h[i]
 		if err := b.add(i, e); err != nil {
-			// Event 0 is on line 2 of a history file, because line 1 is the header.
-			return x, fmt.Errorf("event %d (line %d of its file: %s c%d %v %v): %w",
-				i, i+2, humanize.Exact(e.At), e.Client, e.Op, e.Phase, err)
+			return x, fmt.Errorf("event %d (%s c%d %v %v): %w", i, humanize.Exact(e.At), e.Client, e.Op, e.Phase, err)
 		}
 		x.End = e.Time()
 		x.HasRequestCounts = x.HasRequestCounts || e.Requests > 0
@@ -206,7 +204,7 @@ func checkGrant(e *history.Event, g *Grant) error {
 	case g.Client != e.Client:
 		return fmt.Errorf("grant %d belongs to c%d", e.Grant, g.Client)
 	case g.Lock.Name != e.Lock:
-		return fmt.Errorf("grant %d is of lock %s", e.Grant, g.Lock.Name)
+		return fmt.Errorf("grant %d is of lock %q, not of %q", e.Grant, g.Lock.Name, e.Lock)
 	}
 	return nil
 }
@@ -357,6 +355,11 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 	k := b.endCalls(i, e, func(k *Call) bool { return isOf(e, k) })
 	switch {
 	case k == nil:
+		for _, other := range b.open[e.Client] {
+			if other.Op == e.Op && other.process == e.Process && other.Lock != e.Lock {
+				return fmt.Errorf("process %d has no open %v of lock %q, but one of %q", e.Process, e.Op, e.Lock, other.Lock)
+			}
+		}
 		return fmt.Errorf("process %d has no open %v", e.Process, e.Op)
 	case e.Op == history.OpAcquire && k.Mode != e.Mode:
 		return fmt.Errorf("mode %v, invoked as %v", e.Mode, k.Mode)
