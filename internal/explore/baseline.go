@@ -4,6 +4,7 @@ package explore
 // findings, so that only new findings fail a run. baselineHeader explains its lines.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,11 +16,22 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/safefile"
+	"github.com/lockproof/lockproof/internal/textfile"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // maxBaselineSize is the greatest size of a baseline file, in bytes.
 const maxBaselineSize = 1 << 20
+
+// baselineSchema identifies the format of a baseline and the form of its IDs. A change of IDs needs a new
+// version, and an upgrade like that in baseline_upgrade.go.
+const baselineSchema = "lockproof.baseline/v1"
+
+// versionLine matches the line that gives the version of the lines below it. That line is a comment, so
+// that a Lockproof which knows no versions reads the file too.
+var versionLine = regexp.MustCompile(`^\s*#\s*(lockproof\.baseline/\S+)\s*$`)
+
+var lineBreak = regexp.MustCompile(`\r\n?|\n`)
 
 // baselineHeader begins a new baseline file.
 const baselineHeader = `# Known findings of locksim probe, which do not fail a run.
@@ -46,34 +58,64 @@ const swappedSuffix = ":swapped"
 // for Config.Accepted. Those that are alone on their lines are bare, and are for
 // Config.AcceptedFindings.
 func ReadBaseline(path string) (exact, bare []string, err error) {
-	_, exact, bare, err = readBaseline(path)
-	return exact, bare, err
+	b, err := readBaseline(path)
+	return b.exact, b.bare, err
 }
 
-// readBaseline is like ReadBaseline, but also returns the text of the file.
-func readBaseline(path string) (text string, exact, bare []string, err error) {
-	b, err := safefile.ReadFile(path, maxBaselineSize)
+// A baseline is the content of a baseline file.
+type baseline struct {
+	text        string
+	exact, bare []string
+	// versioned reports that the file has a line with its version.
+	versioned bool
+}
+
+// readBaseline reads a baseline file, and upgrades the IDs that come before its version.
+func readBaseline(path string) (baseline, error) {
+	file, err := safefile.ReadFile(path, maxBaselineSize)
 	if err != nil {
-		return "", nil, nil, err
+		return baseline{}, err
 	}
-	for i, line := range strings.Split(strings.TrimPrefix(string(b), "\uFEFF"), "\n") {
-		line, _, _ = strings.Cut(line, "#")
-		words := strings.Fields(line)
-		hasKeyword := len(words) == 2 && words[1] == keywordOnly || len(words) > 2 && words[1] == keywordCovers
-		ids := words
-		if hasKeyword {
-			ids = slices.Concat(words[:1], words[2:])
-		}
-		switch {
-		case !hasKeyword && len(ids) > 1, slices.ContainsFunc(ids, func(id string) bool { return !findingID.MatchString(id) }):
-			return "", nil, nil, fmt.Errorf(`%s:%d: want "ID", "ID only" or "ID covers ID2 ID3", with the IDs of findings`, path, i+1)
-		case hasKeyword:
-			exact = append(exact, ids...)
-		default:
-			bare = append(bare, ids...)
+	text, err := textfile.Text(file)
+	if err != nil {
+		return baseline{}, fmt.Errorf("%s: %w", path, err)
+	}
+	b := baseline{text: string(text)}
+	for i, line := range lineBreak.Split(b.text, -1) {
+		if err := b.parseLine(line); err != nil {
+			return baseline{}, fmt.Errorf("%s:%d: %w", path, i+1, err)
 		}
 	}
-	return string(b), exact, bare, nil
+	return b, nil
+}
+
+// parseLine adds a line of the file to b.
+func (b *baseline) parseLine(line string) error {
+	if version := versionLine.FindStringSubmatch(line); version != nil {
+		if version[1] != baselineSchema {
+			return fmt.Errorf("schema %q is not supported; this version reads %q", version[1], baselineSchema)
+		}
+		b.versioned = true
+		return nil
+	}
+	line, _, _ = strings.Cut(line, "#")
+	ids := strings.Fields(line)
+	hasKeyword := len(ids) == 2 && ids[1] == keywordOnly || len(ids) > 2 && ids[1] == keywordCovers
+	if hasKeyword {
+		ids = slices.Delete(ids, 1, 2)
+	}
+	if !hasKeyword && len(ids) > 1 || slices.ContainsFunc(ids, func(id string) bool { return !findingID.MatchString(id) }) {
+		return errors.New(`want "ID", "ID only" or "ID covers ID2 ID3", with the IDs of findings`)
+	}
+	if !b.versioned {
+		ids = upgradeIDs(ids)
+	}
+	if hasKeyword {
+		b.exact = append(b.exact, ids...)
+	} else {
+		b.bare = append(b.bare, ids...)
+	}
+	return nil
 }
 
 // BaselineLine returns the line of a baseline that accepts exactly the given IDs, of which there
@@ -154,31 +196,33 @@ func (e *engine) baselineID(f *failure) string {
 // UpdateBaseline makes a baseline file accept the confirmed violations of s, and marks them as
 // accepted. For each of them, it appends a line with exactly the IDs that the file lacks, if any.
 // It returns the first ID of each new line. It creates the file if necessary. It never removes a line,
-// because a finding that depends on timing need not show in every run.
+// because a finding that depends on timing need not show in every run. If the file has no version,
+// that goes above the new lines, so that the others keep their meaning. The file is written as UTF-8.
 func UpdateBaseline(path string, s *Summary) (added []string, err error) {
-	text, known, _, err := readBaseline(path)
-	perm := fs.FileMode(0o644)
-	if errors.Is(err, fs.ErrNotExist) {
-		text = baselineHeader
+	b, err := readBaseline(path)
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if isNew {
+		b.text = baselineHeader
 	} else if err != nil {
 		return nil, err
 	}
-	if info, err := os.Stat(path); err == nil {
-		perm = info.Mode().Perm()
+	var lines []string
+	if !b.versioned {
+		lines = append(lines, "# "+baselineSchema)
 	}
-	if text != "" && !strings.HasSuffix(text, "\n") {
-		text += "\n"
-	}
+	known := b.exact
 	for _, f := range s.Findings {
 		missing := filter(f.IDs(), func(id string) bool { return !slices.Contains(known, id) })
 		if f.Fails() && len(missing) > 0 {
 			added = append(added, missing[0])
 			known = append(known, missing...)
-			text += BaselineLine(missing) + "  # " + humanize.Line(f.Title) + "\n"
+			lines = append(lines, BaselineLine(missing)+"  # "+humanize.Line(f.Title))
 		}
 	}
-	if err := safefile.Replace(path, []byte(text), perm); err != nil {
-		return nil, err
+	if isNew || len(added) > 0 {
+		if err := b.write(path, lines); err != nil {
+			return nil, err
+		}
 	}
 	for i := range s.Findings {
 		f := &s.Findings[i]
@@ -187,11 +231,25 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	return added, nil
 }
 
+// write replaces the file with the text of b and further lines. It keeps the file's permissions and its
+// kind of line break.
+func (b baseline) write(path string, lines []string) error {
+	perm := fs.FileMode(0o644)
+	if info, err := os.Stat(path); err == nil {
+		perm = info.Mode().Perm()
+	}
+	end := cmp.Or(lineBreak.FindString(b.text), "\n")
+	if b.text != "" && !strings.HasSuffix(b.text, end) {
+		b.text += end
+	}
+	return safefile.Replace(path, []byte(b.text+strings.Join(lines, end)+end), perm)
+}
+
 // NoteStale adds a note that lists the IDs in the baseline that no finding has, unless only some of
 // the probes were run. It adds another note for each line of the baseline that has only the kind of
 // a failing finding, and not its whole ID.
 func (s *Summary) NoteStale(c Config) {
-	stale := slices.DeleteFunc(slices.Concat(c.Accepted, c.AcceptedFindings), func(id string) bool {
+	stale := staleIDs(slices.Concat(c.Accepted, c.AcceptedFindings), func(id string) bool {
 		// Two subjects are probed in two runs with one baseline. An ID of the other run is not
 		// stale.
 		ofOtherRun := s.Scenario.OtherSubject != "" && strings.HasSuffix(id, swappedSuffix) != c.Swapped

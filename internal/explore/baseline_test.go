@@ -22,8 +22,8 @@ func writeBaseline(t *testing.T, text string) string {
 }
 
 func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
-	const before = "\uFEFF# ours\r\n\n a/gone # see issue 7\na/known only"
-	path := writeBaseline(t, before)
+	const before = "# ours\r\n\n a/gone # see issue 7\na/known only"
+	path := writeBaseline(t, "\uFEFF"+before)
 	s := &explore.Summary{Findings: []finding.Finding{
 		{ID: "a/new", Also: []string{"a/known", "b/new"}, Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Grade: verdict.GradeLimitation},
 	}}
@@ -34,7 +34,7 @@ func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
 	if !s.Findings[0].Accepted || !s.Findings[1].Accepted || s.Findings[2].Accepted {
 		t.Errorf("findings: %+v", s.Findings)
 	}
-	if b, _ := os.ReadFile(path); string(b) != before+"\na/new covers b/new  # Two lines\n" {
+	if b, _ := os.ReadFile(path); string(b) != before+"\r\n# lockproof.baseline/v1\r\na/new covers b/new  # Two lines\r\n" {
 		t.Errorf("the file has %q", b)
 	}
 	exact, bare, err := explore.ReadBaseline(path)

@@ -14,8 +14,8 @@ import (
 // the kind of fault that is blamed. Mechanisms are compared with ==.
 //
 // Each finding has an ID, which begins with the result of its mechanism's method Kind. A baseline
-// lists the accepted findings by their IDs. So after a mechanism is renamed, users' baselines no
-// longer accept its findings.
+// lists the accepted findings by their IDs. So renaming a mechanism needs an upgrade of users'
+// baselines; see explore/baseline_upgrade.go.
 type Mechanism struct {
 	// Call is what is blamed: a kind of call such as "release", the name of a step or a script, or one
 	// of the constants LockCall and ServerCall.
