@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// kindNode is the node image of kind v0.30.0. Kind recommends the digest, because the tag
+	// kindNode is the node image of kind v0.34.0. Kind recommends the digest, because the tag
 	// may be rebuilt for a later release.
-	kindNode = "kindest/node:v1.34.0@sha256:7416a61b42b1662ca6ca89f02028ac133a309a2a30ba309614e8ec94d976dc5a"
+	kindNode = "kindest/node:v1.38.0@sha256:c5e78f4b27a62c386aa83d7eb06611c86cba355c32b4dfd0cd22cadeab894010"
 	// kindStartTimeout bounds a start whose context has no earlier deadline.
 	kindStartTimeout = 10 * time.Minute
 	kindStopTimeout  = 2 * time.Minute
@@ -134,7 +134,7 @@ func findKind(ctx context.Context) (command, host string, err error) {
 func kindCommand() (string, error) {
 	command, err := exec.LookPath("kind")
 	if err != nil {
-		return "", kindImage.missing("there is no kind in PATH", "run `go install sigs.k8s.io/kind@v0.30.0`")
+		return "", kindImage.missing("there is no kind in PATH", "run `go install sigs.k8s.io/kind@v0.34.0`")
 	}
 	return command, nil
 }
