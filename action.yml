@@ -27,27 +27,43 @@ inputs:
 runs:
   using: composite
   steps:
-    - uses: actions/setup-go@v6
+    - id: plan
+      shell: bash
+      env:
+        INPUT_BACKEND: ${{ inputs.backend }}
+      run: '"$GITHUB_ACTION_PATH/.ci/action" plan'
+    # setup-go changes the rest of the job. So a job that has Go keeps it, and its go command fetches ours.
+    - if: steps.plan.outputs.go == 'install'
+      uses: actions/setup-go@v7
       with:
         go-version: "1.27"
         cache: false
-    - id: source
-      shell: bash
-      run: '"$GITHUB_ACTION_PATH/.ci/action" hash'
-    # Restored and saved in separate steps, since actions/cache saves nothing if the job fails.
+    - if: steps.plan.outputs.conda == 'install'
+      uses: mamba-org/setup-micromamba@v3
+      with:
+        init-shell: none
+        generate-run-shell: false
+    - if: steps.plan.outputs.java == 'install'
+      id: java
+      uses: actions/setup-java@v6
+      with:
+        distribution: temurin
+        java-version: "25"
+        set-default: false
+        overwrite-settings: false
+    # A cache cannot be changed, so its key ends with the large programs that it has. The fullest is preferred.
     - id: cache
-      uses: actions/cache/restore@v5
+      uses: actions/cache/restore@v6
       with:
         path: ${{ runner.temp }}/lockproof
-        key: locksim-${{ runner.os }}-${{ runner.arch }}-${{ steps.source.outputs.hash }}
+        key: ${{ steps.plan.outputs.key }}-lockproof-full-lockrun
+        restore-keys: |
+          ${{ steps.plan.outputs.key }}-lockproof-full
+          ${{ steps.plan.outputs.key }}-lockrun
+          ${{ steps.plan.outputs.key }}
     - name: Build locksim
       shell: bash
       run: '"$GITHUB_ACTION_PATH/.ci/action" install'
-    - if: steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v5
-      with:
-        path: ${{ runner.temp }}/lockproof
-        key: ${{ steps.cache.outputs.cache-primary-key }}
     - name: Probe the lock
       id: probe
       shell: bash
@@ -59,10 +75,23 @@ runs:
         INPUT_BASELINE: ${{ inputs.baseline }}
         INPUT_ARGS: ${{ inputs.args }}
         INPUT_BUILD: ${{ inputs.build }}
+        SERVER_JAVA_HOME: ${{ steps.java.outputs.path }}
       run: '"$GITHUB_ACTION_PATH/.ci/action" probe'
     - if: always() && steps.probe.outputs.folder != ''
-      uses: actions/upload-artifact@v6
+      uses: actions/upload-artifact@v7
       with:
         name: ${{ steps.probe.outputs.folder }}
         path: ${{ steps.probe.outputs.folder }}
         if-no-files-found: ignore
+    # Only the probe shows which programs are needed. actions/cache would save nothing after a violation.
+    - if: ${{ !cancelled() && steps.probe.outputs.folder != '' }}
+      id: keep
+      shell: bash
+      env:
+        KEY: ${{ steps.plan.outputs.key }}
+      run: '"$GITHUB_ACTION_PATH/.ci/action" keep'
+    - if: ${{ !cancelled() && steps.keep.outputs.key != '' && steps.keep.outputs.key != steps.cache.outputs.cache-matched-key }}
+      uses: actions/cache/save@v6
+      with:
+        path: ${{ runner.temp }}/lockproof
+        key: ${{ steps.keep.outputs.key }}

@@ -126,7 +126,8 @@ func TestActionVerdict(t *testing.T) {
 			}
 			if code != 3 {
 				_, folder, _ := strings.Cut(readFile(t, workspace, "outputs"), "folder=")
-				readFile(t, workspace, strings.TrimSpace(folder), "report.html")
+				folder, _, _ = strings.Cut(folder, "\n")
+				readFile(t, workspace, folder, "report.html")
 			}
 		})
 	}
