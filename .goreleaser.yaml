@@ -2,10 +2,6 @@
 version: 2
 project_name: lockproof
 
-git:
-  # The tags of the other modules, such as cmd/v0.1.0.
-  ignore_tags: ["*/*"]
-
 before:
   hooks:
     - rm -rf bin/kits

@@ -11,13 +11,13 @@ concurrency:
 
 jobs:
   linux:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    runs-on: ubuntu-latest
+    timeout-minutes: 60 # without caches, it first compiles all SDKs and linters
     env:
       # Servers run as child processes, which tests can restart. nightly.yml tests Docker and kind.
       LOCKPROOF_DOCKER: "off"
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
@@ -36,13 +36,12 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
-          cache-dependency-path: cmd/go.sum
       - run: go build -o bin/ ./cmd/locksim ./cmd/lockbench ./cmd/lockproof-full ./cmd/lockrun
       - run: bin/locksim run --seeds 50
       - run: bin/locksim replay doclock-same-id || [[ $? -eq 1 ]]
@@ -53,10 +52,10 @@ jobs:
         run: bin/lockrun --backend file --namespace "$(mktemp -d)" --lock smoke -- true
 
   action:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./

@@ -28,8 +28,8 @@ dynamodb() {
 		return 1
 	}
 	root="$work/dynamodb"
-	debootstrap --variant=minbase --include=curl,openjdk-17-jre-headless \
-		bookworm "$root" "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" >"$work/debootstrap.log" ||
+	debootstrap --variant=minbase --include=curl,openjdk-25-jre-headless \
+		trixie "$root" "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" >"$work/debootstrap.log" ||
 		{ tail -n 20 "$work/debootstrap.log" >&2; return 1; }
 	rm -rf "$root"/var/cache/apt/* "$root"/var/lib/apt/lists/*
 	home="$root/home/$user"

@@ -10,7 +10,7 @@ COPY . .
 RUN CGO_ENABLED=0 go build -buildvcs=true -o /locksim ./cmd/locksim
 
 # It has the certificates for servers with TLS, and a home for run folders.
-FROM gcr.io/distroless/static-debian12:nonroot
+FROM gcr.io/distroless/static-debian13:nonroot
 COPY --from=build /locksim /usr/local/bin/locksim
 WORKDIR /home/nonroot
 ENTRYPOINT ["locksim"]

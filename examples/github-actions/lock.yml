@@ -11,18 +11,14 @@ jobs:
   lock:
     runs-on: ubuntu-latest
     steps:
-      # Lockproof is not published as a module. Here it is a submodule in ./lockproof,
-      # which go.mod names in a replace directive.
-      - uses: actions/checkout@v6
-        with:
-          submodules: true
-      - uses: actions/setup-go@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
       # After the probes, seven subtests take forty seconds each. The package must come
       # before any -locktest flag, or go test tests the current directory instead.
       - run: go test ./mylock -timeout 20m -artifacts -outputdir "$PWD" -locktest.budget=40s
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: lockproof

@@ -16,8 +16,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v6
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.15"
       - run: pip install redis
@@ -27,7 +27,7 @@ jobs:
           subject: ${{ env.SUBJECT }}
           backend: ${{ env.BACKEND }}
       - run: locksim run --backend "$BACKEND" --subject "$SUBJECT" --seed random --budget 30m --out run
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: seeds
