@@ -13,6 +13,7 @@ require (
 	github.com/mattn/go-runewidth v0.0.35 // indirect
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
 
 // In a copy of this module, put the path of your clone of Lockproof here.

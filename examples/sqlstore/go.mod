@@ -20,4 +20,5 @@ require (
 	github.com/mattn/go-runewidth v0.0.35 // indirect
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
