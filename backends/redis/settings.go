@@ -97,7 +97,7 @@ func risksOf(ctx context.Context, server *redis.Client) ([]string, error) {
 	case policy == "":
 		risks = append(risks, "the server does not show whether it evicts keys; allow INFO")
 	case strings.HasPrefix(policy, "allkeys-"):
-		risks = append(risks, "maxmemory-policy is "+policy+", so a full server evicts locks; set it to noeviction or volatile-lru")
+		risks = append(risks, "maxmemory-policy is "+policy+", so a full server evicts locks; set it to noeviction or volatile-lru in redis.conf")
 	}
 	switch {
 	case info["role"] == "":
@@ -116,14 +116,14 @@ func persistenceRisks(info, config map[string]string) []string {
 	var risks []string
 	switch fsync := config["appendfsync"]; {
 	case info["aof_enabled"] == "0" || config["appendonly"] == "no":
-		risks = append(risks, "appendonly is no, so a restart loses holders and fencing tokens; set appendonly yes and appendfsync always")
+		risks = append(risks, "appendonly is no, so a restart loses holders and fencing tokens; set appendonly yes and appendfsync always in redis.conf, since a restart undoes CONFIG SET")
 	case fsync == "":
 		risks = append(risks, "the server does not show whether appendfsync is always; allow CONFIG GET")
 	case fsync != "always":
-		risks = append(risks, "appendfsync is "+fsync+", so a crash loses the latest writes; set appendfsync always")
+		risks = append(risks, "appendfsync is "+fsync+", so a crash loses the latest writes; set appendfsync always in redis.conf")
 	}
 	if config["no-appendfsync-on-rewrite"] == "yes" {
-		risks = append(risks, "no-appendfsync-on-rewrite is yes, so a crash during a rewrite or a snapshot loses the latest writes; set it to no")
+		risks = append(risks, "no-appendfsync-on-rewrite is yes, so a crash during a rewrite or a snapshot loses the latest writes; set it to no in redis.conf")
 	}
 	return risks
 }
