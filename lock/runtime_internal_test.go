@@ -24,3 +24,13 @@ func TestSystemSleepSpansChecks(t *testing.T) {
 		t.Errorf("a sleep whose context ended: %v", err)
 	}
 }
+
+// Otherwise a wall clock that jumps that far would move the clock of leases.
+func TestDistantDateIsNotOfBubble(t *testing.T) {
+	const century = 100 * 365 * 24 * time.Hour
+	for _, now := range []time.Time{time.Now(), time.Now().Add(2 * century), time.Now().Add(-2 * century)} {
+		if isOfBubble(now) {
+			t.Errorf("%s is taken for the time of a bubble", now)
+		}
+	}
+}

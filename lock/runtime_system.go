@@ -66,11 +66,13 @@ func timeLeft(ctx context.Context) time.Duration {
 	return never
 }
 
-// inBubble reports whether the caller runs in a testing/synctest bubble. Its time.Now gives it away by
-// having no monotonic reading for Round to strip.
-func inBubble() bool {
-	now := time.Now()
-	return now == now.Round(0) // Equal would ignore the monotonic reading
+// inBubble reports whether the caller runs in a testing/synctest bubble.
+func inBubble() bool { return isOfBubble(time.Now()) }
+
+// isOfBubble reports whether a result of time.Now lacks the monotonic reading that Round strips. Outside
+// a bubble that happens only to a date that leaves no room for it, which a wrong wall clock can show.
+func isOfBubble(now time.Time) bool {
+	return now == now.Round(0) && now.Year() > 1885 && now.Year() < 2157 // Equal would ignore the reading
 }
 
 // bubbleTime returns the time since midnight of 1 January 2000, when every bubble begins.
