@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,6 +23,8 @@ type Client struct {
 	seen    sightings
 	past    pastGrants
 	tokens  seenTokens
+	// reportedNoTime is set by the first call of call.reportNoTime.
+	reportedNoTime atomic.Bool
 
 	// Close waits for these: the calls of Acquire and the functions that run under a lock; the
 	// heartbeats, releases and cleanups; and, only briefly, the callbacks that may call Close.

@@ -50,7 +50,7 @@ type Config struct {
 	// of a lock that moves to another store, above the last token of the old one. See also Prune.
 	FirstToken uint64
 	// Logger receives grants, lost leases and failed requests. At level Error it is told that a token
-	// went back, that a valid lease was taken away, or that a try had no time to replace a dead holder.
+	// went back, that a valid lease was taken away, or that a call had no time to replace a dead holder.
 	// By default those go to slog.Default, and the rest nowhere.
 	Logger *slog.Logger
 	// Hooks are callbacks for metrics.

@@ -39,8 +39,15 @@ var errAlive = errors.New("a client in the way is alive")
 // clients in its way, and tries once more.
 func (a *call) acquireOrTakeOver() (*Lease, error) {
 	l, err := a.acquire()
+	if a.o.waitLimit > 0 {
+		timedOut := errors.Is(err, ErrWaitLimit) || errors.Is(err, context.DeadlineExceeded)
+		if timedOut && a.obstacle != nil && a.obstacle.NeedsWallClock {
+			a.reportNoTime(a.obstacle)
+		}
+		return l, err
+	}
 	held, refused := errors.AsType[*HeldError](err)
-	if !refused || a.o.waitLimit > 0 || !a.sawOverdue.Load() {
+	if !refused || !a.sawOverdue.Load() {
 		return l, err
 	}
 	if a.o.onOverdue != nil {
@@ -54,6 +61,16 @@ func (a *call) acquireOrTakeOver() (*Lease, error) {
 		return nil, fmt.Errorf("acquire lock %q: %w", a.name, err)
 	}
 	return a.c.callOf(a.caller, a.name, a.o, 0).acquire()
+}
+
+// reportNoTime logs that a call was too short to replace a holder that seems dead. Its caller may take
+// that for a job that runs elsewhere, and so may every later process. A client that calls again does not
+// have that problem, so each logs it only once.
+func (a *call) reportNoTime(held *HeldError) {
+	if !a.c.reportedNoTime.Swap(true) {
+		a.cfg.Logger.Error("the holder seems to have died, unless a wall clock is wrong; the call has too little time to take over",
+			"lock", a.name, "holder", held.Owner, "needs", held.FreeIn)
+	}
 }
 
 // removeDead watches all the suspects at once, and removes them when they have expired. It returns
@@ -71,9 +88,7 @@ func (a *call) removeDead(held HeldError) error {
 		held.FreeIn = max(held.FreeIn, other.openAt-a.rt.Now())
 	}
 	if held.FreeIn >= timeLeft(ctx) {
-		// The caller will take this for a job that runs elsewhere, and so may every later one.
-		a.cfg.Logger.Error("the holder seems to have died, but the try's deadline is too near to take over",
-			"lock", a.name, "holder", held.Owner, "needs", held.FreeIn)
+		a.reportNoTime(&held)
 		return errAlive
 	}
 	if hook := a.cfg.Hooks.Waiting; hook != nil {

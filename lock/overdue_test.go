@@ -153,6 +153,30 @@ func TestTryKeepsItsDeadline(t *testing.T) {
 	})
 }
 
+func TestCallTooShortToTakeOverIsLoggedOnce(t *testing.T) {
+	for name, call := range map[string]func(*testing.T, *lock.Client) error{
+		"try":      func(t *testing.T, c *lock.Client) error { return errOf(c.TryAcquire(within(t, time.Second), "k")) },
+		"deadline": func(t *testing.T, c *lock.Client) error { return errOf(c.Acquire(within(t, time.Second), "k")) },
+		"wait limit": func(t *testing.T, c *lock.Client) error {
+			return errOf(c.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)))
+		},
+	} {
+		run(t, name, func(t *testing.T) {
+			c, logged := newTestClient(t, memory.New(), "cron"), defaultLog(t)
+			for i, step := range []struct {
+				age   time.Duration
+				lines int
+			}{{time.Second, 0}, {time.Hour, 1}, {time.Hour, 0}} {
+				tamper(t, c.store, heldBy(fmt.Sprint("holder", i), 5))
+				time.Sleep(step.age)
+				if err, got := call(t, c.Client), logged(); err == nil || strings.Count(got, "ERROR") != step.lines {
+					t.Errorf("call %d: %v; logged %q", i, err, got)
+				}
+			}
+		})
+	}
+}
+
 func TestTryThatWatchesEndsWithoutClaimingThatLockIsHeld(t *testing.T) {
 	for want, interrupt := range map[error]func(testClient, context.CancelFunc){
 		context.Canceled:    func(_ testClient, cancel context.CancelFunc) { cancel() },
