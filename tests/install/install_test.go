@@ -2,6 +2,7 @@
 package install_test
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,14 +45,13 @@ func (u user) run(t *testing.T, want, program string, args ...string) string {
 }
 
 // later returns the user in another shell, which has no setting of the installation, and can fetch nothing.
-// What Lockproof keeps in the user's cache goes to an empty one.
-func (u user) later(t *testing.T) user {
+// What Lockproof keeps in the user's cache goes below home.
+func (u user) later(t *testing.T, home string) user {
 	t.Helper()
 	env := os.Environ()
 	for _, name := range []string{"GOCACHE", "GOMODCACHE", "GOENV"} {
 		env = append(env, name+"="+strings.TrimSpace(u.run(t, "", "go", "env", name)))
 	}
-	home := t.TempDir()
 	u.env = append(env, "GOPROXY=off", "GOPRIVATE=", "GOBIN=", "GOPATH="+home, "HOME="+home, "XDG_CACHE_HOME="+home, "LOCKPROOF_DOCKER=off")
 	return u
 }
@@ -82,7 +82,7 @@ func TestInstall(t *testing.T) {
 		u.run(t, "adapter.py", "locksim", "init", "python", "python")
 		u.run(t, "main.go", "locksim", "init", "go", "go")
 		inClone.run(t, "", "go", "list", "-deps", "./cmd/lockproof-full") // it downloads the SDKs
-		runOnRedis(t, u.later(t))
+		runOnRedis(t, u)
 	})
 	t.Run("in a module", func(t *testing.T) { testOwnLock(t, newUser(t, r.Env)) })
 	t.Run("with a tag", func(t *testing.T) {
@@ -103,15 +103,23 @@ func runOnRedis(t *testing.T, u user) {
 	if _, err := exec.LookPath("redis-server"); err != nil && !require.Required("redis") {
 		t.Skip("needs redis-server")
 	}
+	home := t.TempDir()
+	u = u.later(t, home)
 	u.run(t, "(?s)^building lockproof-full.*^OK ", "locksim", "run", "--backend", "redis", "--faults", "none", "--duration", "3s")
 
 	// The other command finds that program, which has the same version.
-	full := regexp.MustCompile(`/\S+/lockproof-full-\w+/lockproof-full`).FindString(u.run(t, "", "locksim", "doctor", "memory"))
+	var full string
+	_ = filepath.WalkDir(home, func(path string, entry fs.DirEntry, err error) error { // if it fails, full cannot be run
+		if err == nil && entry.Name() == "lockproof-full" {
+			full = path
+		}
+		return err
+	})
 	version := u.run(t, "", "locksim", "--version")
 	if out, err := exec.CommandContext(t.Context(), full, "locksim", "--version").Output(); string(out) != version {
 		t.Errorf("%q has the version %q, %v; want %q", full, out, err, version)
 	}
-	if out := u.run(t, "acquire", "lockbench", "acquire", "--backend", "redis", "--samples", "5"); strings.Contains(out, "building") {
+	if out := u.run(t, "acquire", "lockbench", "acquire", "--backend", "redis", "--samples", "5", "--duration", "1s"); strings.Contains(out, "building") {
 		t.Errorf("lockbench has built it again:\n%s", out)
 	}
 }

@@ -39,7 +39,7 @@ func cpuModel() string {
 }
 
 // commit returns the git commit from which this program was built, followed by "+dirty" if the
-// source had uncommitted changes. It returns "" if the commit is unknown.
+// source had uncommitted changes. Of a downloaded module it returns the version. It returns "" if the commit is unknown.
 func commit() string {
 	var revision, dirty string
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -56,9 +56,14 @@ func commit() string {
 		return revision + dirty
 	}
 
+	_, source, _, ok := runtime.Caller(0)
+	if _, below, downloaded := strings.Cut(source, "github.com/lockproof/lockproof@"); downloaded {
+		version, _, _ := strings.Cut(below, "/")
+		return version
+	}
+
 	// "go run" does not record the commit in the binary, so ask git about the directory of this
 	// source file. A build with -trimpath has no absolute path, and so no directory to ask about.
-	_, source, _, ok := runtime.Caller(0)
 	if !ok || !filepath.IsAbs(source) {
 		return ""
 	}

@@ -55,7 +55,7 @@ type Result struct {
 	Needs Needs `json:"needs,omitzero"`
 	// Command is the command line that repeats the benchmark.
 	Command string `json:"command"`
-	// Commit is the git commit from which lockbench was built, or "" if it is unknown.
+	// Commit is the git commit or the module version from which lockbench was built, or "" if it is unknown.
 	Commit string `json:"commit,omitempty"`
 	// Date is when the benchmark began, in UTC.
 	Date time.Time `json:"date"`
