@@ -19,7 +19,11 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// An earlyQueue is a fakeQueue whose measurement takes an hour, while some probes run early.
+// measuring is how long the measurement of an earlyQueue takes. The clock is fake, but the limiter reads the
+// state of the real host in each of its seconds.
+const measuring = time.Minute
+
+// An earlyQueue is a fakeQueue with a long measurement, during which some probes run early.
 type earlyQueue struct {
 	fakeQueue
 	// early is the plan during the measurement.
@@ -47,7 +51,7 @@ func (q earlyQueue) Revise(r *executor.Result, _ history.Profile) bool {
 func (q earlyQueue) NewPlayer(setting workload.Setting) workload.Player {
 	probes := q.fakeQueue.NewPlayer(setting)
 	return workload.NewPlayer(setting, func(ctx context.Context, _ subjects.Subject, s scenario.Scenario, _ []backend.Kind) (*executor.Result, error) {
-		lasts := time.Hour
+		lasts := measuring
 		if s.Probe.HasFault() && q.played.Add(1) == 1 {
 			lasts = q.lasts
 		} else if s.Probe.HasFault() {
@@ -148,16 +152,16 @@ func TestProbeRunsAgainOnlyIfItHasWaitedTooLittle(t *testing.T) {
 
 func TestWholeRunDoesNotWaitForTheEarlyOne(t *testing.T) {
 	q := firstIsEarly(runsOnce)
-	q.lasts = 2 * time.Hour
+	q.lasts = 2 * measuring
 	if s, _, err := q.run(t, "nats", explore.Config{}); err != nil || s.Wall >= q.lasts {
 		t.Errorf("%v, summary %+v", err, s)
 	}
 }
 
 func TestViolationDoesNotWaitForTheMeasurement(t *testing.T) {
-	for _, c := range []explore.Config{{FailFast: true}, {Budget: time.Minute}} {
+	for _, c := range []explore.Config{{FailFast: true}, {Budget: measuring / 10}} {
 		s, _, err := firstIsEarly(runsTwice).run(t, "nats", c)
-		if err != nil || s.Wall > time.Minute {
+		if err != nil || s.Wall > measuring/10 {
 			t.Fatalf("%+v: %v, summary %+v", c, err, s)
 		}
 		wantVerdict(t, s, verdict.Violation)
@@ -167,7 +171,7 @@ func TestViolationDoesNotWaitForTheMeasurement(t *testing.T) {
 // The baseline may list the violation under the name of a probe that is not planned yet.
 func TestFailFastWithABaselineWaitsForThePlan(t *testing.T) {
 	s, _, err := firstIsEarly(runsTwice).run(t, "nats", explore.Config{FailFast: true, Accepted: []string{"a/b/c"}})
-	if err != nil || s.Wall < time.Hour {
+	if err != nil || s.Wall < measuring {
 		t.Errorf("%v, summary %+v", err, s)
 	}
 }
