@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -23,15 +24,17 @@ const forP99 = bench.DefaultSamples
 
 var crash = []fault.Effect{fault.Crash}
 
+// Each failure gets a benchmark of its own, because the check of a sample reads all earlier faults of its benchmark.
 func TestFailoverIsTheRestOfTheLease(t *testing.T) {
 	failures := []fault.Effect{fault.Crash, fault.Partition, fault.PartitionRequests, fault.Pause}
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: reference(t), Failures: failures, Samples: forP99}))
-	for _, c := range r.Cells {
+	for _, failure := range slow.Size(failures[:2], failures) {
+		r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: reference(t), Failures: []fault.Effect{failure}, Samples: forP99}))
+		c := r.Cells[0]
 		wantBetween(t, c.Name+" mean", time.Duration(c.Distribution().Mean), lease-ttl/6-30*ms, lease-ttl/6+30*ms)
 		wantBetween(t, c.Name+" p99", quantile(t, c, 0.99), lease-30*ms, lease+30*ms)
-	}
-	if r.Failed || r.Incomplete || len(r.Notes) != 1 {
-		t.Errorf("%+v", r)
+		if r.Failed || r.Incomplete || len(r.Notes) != 1 {
+			t.Errorf("%+v", r)
+		}
 	}
 }
 
@@ -88,12 +91,17 @@ func TestFailoverMeetsLongPartition(t *testing.T) {
 }
 
 func TestFailoverFaultsReachTheTakeover(t *testing.T) {
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: reference(t), Failures: crash, Samples: forP99, Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}, {{Effect: fault.Jitter, Amount: int64(100 * ms)}}, {{Effect: fault.Partition, Duration: 500 * ms}}},
-	}))
-	for _, c := range r.Cells[1:] {
-		if more := quantile(t, c, 0.99) - quantile(t, r.Cells[0], 0.99); more < 100*ms {
-			t.Errorf("%s takes only %s longer", c.Name, more)
+	p99 := func(faults ...fault.Fault) time.Duration {
+		c := bench.FailoverConfig{Target: reference(t), Failures: crash, Samples: forP99, Faults: []fault.Plan{faults}}
+		return quantile(t, must(t)(bench.Failover(t.Context(), c)).Cells[0], 0.99)
+	}
+	calm := p99()
+	faults := []fault.Fault{
+		{Effect: fault.Latency, Amount: int64(50 * ms)}, {Effect: fault.Jitter, Amount: int64(100 * ms)}, {Effect: fault.Partition, Duration: 500 * ms},
+	}
+	for _, f := range slow.Size(faults[:1], faults) {
+		if more := p99(f) - calm; more < 100*ms {
+			t.Errorf("with %s it takes only %s longer", f.Effect, more)
 		}
 	}
 }

@@ -109,6 +109,7 @@ func brittle(t *testing.T, limit func() int) bench.Target {
 
 // One reset is not enough: connections must be refused for the whole outage.
 func TestTuneTriesResets(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	target := brittle(t, func() int { return 3 })
 	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 10 * s}}
@@ -149,6 +150,7 @@ func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 
 // A library that retries after a random delay survives an outage only most of the time.
 func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	rounds := 0
 	target := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[rounds == 3] })
