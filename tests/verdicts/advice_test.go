@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/lockproof/lockproof/internal/executor"
 )
 
 var update = flag.Bool("update", false, "rewrite advice.txt")
@@ -22,8 +20,7 @@ func TestAdvice(t *testing.T) {
 		if e.grade == "ok" || e.grade == "unknown" || !slices.Contains(knownCauses, strings.Split(e.file, "/")[1]) {
 			continue
 		}
-		r := &executor.Result{}
-		r.Params, r.History = readHistory(t, e.file)
+		r := checkedRun(t, e.file)
 		if !r.Params.Kind.IsProbe() {
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lockproof/lockproof/fault"
@@ -27,8 +28,7 @@ func TestStoriesHaveCitedEvents(t *testing.T) {
 		}
 		t.Run(strings.TrimPrefix(e.file, "testdata/"), func(t *testing.T) {
 			t.Parallel()
-			r := &executor.Result{}
-			r.Params, r.History = readHistory(t, e.file)
+			r := checkedRun(t, e.file)
 			for _, f := range findingsOf(t, r) {
 				// A contradiction is shown at the client whose response has revealed it.
 				then := f
@@ -58,8 +58,7 @@ func TestTitlesNameNoLaterFault(t *testing.T) {
 		}
 		t.Run(strings.TrimPrefix(e.file, "testdata/"), func(t *testing.T) {
 			t.Parallel()
-			r := &executor.Result{}
-			r.Params, r.History = readHistory(t, e.file)
+			r := checkedRun(t, e.file)
 			hasIt := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Fault != nil && e.Fault.Effect == late.Effect })
 			if !r.Params.Kind.IsProbe() || hasIt {
 				return
@@ -83,8 +82,7 @@ func TestStoriesOfProgressShowTheWaiter(t *testing.T) {
 		if !strings.Contains(e.rules, "violation:progress") {
 			continue
 		}
-		r := &executor.Result{}
-		r.Params, r.History = readHistory(t, e.file)
+		r := checkedRun(t, e.file)
 		f := findingsOf(t, r)[0]
 		asks := func(l *story.Line) bool { return strings.Contains(l.Text+l.Note(), "acquire starts") }
 		if f.Symptom.Kind == "progress" && !slices.ContainsFunc(story.Of(f, 14).Lines, asks) {
@@ -101,8 +99,7 @@ func forEachProbe(t *testing.T, test func(*testing.T, *executor.Result)) {
 		}
 		t.Run(strings.TrimPrefix(e.file, "testdata/"), func(t *testing.T) {
 			t.Parallel()
-			r := &executor.Result{}
-			if r.Params, r.History = readHistory(t, e.file); r.Params.Kind.IsProbe() {
+			if r := checkedRun(t, e.file); r.Params.Kind.IsProbe() {
 				test(t, r)
 			}
 		})
@@ -151,13 +148,31 @@ func TestStoriesHaveNewErrors(t *testing.T) {
 	})
 }
 
+// checkedRuns has an executor.Result for each file that checkedRun has checked.
+var checkedRuns sync.Map
+
+// checkedRun returns the run in a file, with its verdict. The caller must not change what its fields point to.
+func checkedRun(t *testing.T, file string) *executor.Result {
+	t.Helper()
+	if cached, ok := checkedRuns.Load(file); ok {
+		return new(cached.(executor.Result))
+	}
+	r := &executor.Result{}
+	if r.Params, r.History = readHistory(t, file); r.Params.Kind.IsProbe() {
+		explore.Check(t.Context(), r)
+	} else {
+		r.Verdict = linearizability.Check(t.Context(), r.Params, r.History)
+	}
+	checkedRuns.Store(file, *r)
+	return r
+}
+
+// findingsOf returns the findings of a result of checkedRun.
 func findingsOf(t *testing.T, r *executor.Result) []finding.Finding {
 	t.Helper()
 	if r.Params.Kind.IsProbe() {
-		explore.Check(t.Context(), r)
 		return explore.Findings(r)
 	}
-	r.Verdict = linearizability.Check(t.Context(), r.Params, r.History)
 	f, ok := finding.OfRun(r)
 	if !ok {
 		t.Fatal("no finding")
