@@ -12,8 +12,11 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
+
+func TestMain(m *testing.M) { slow.Main(m) }
 
 func readTestdata(t testing.TB, file string) (history.Params, history.Events) {
 	t.Helper()

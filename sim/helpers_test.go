@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -51,7 +52,10 @@ func zeros(c sim.Counters) []string {
 
 // TestMain fails if a goroutine outlives its test: every coroutine must have
 // been unwound.
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	slow.CollectRarely()
+	goleak.VerifyTestMain(m)
+}
 
 // timeoutRuntime is the runtime of a node, with the optional method that package lock looks for.
 type timeoutRuntime interface {

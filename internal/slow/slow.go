@@ -69,13 +69,21 @@ func Overlap() {
 	}
 }
 
-// Main runs the tests of a package that simulates or checks many runs, and exits. Such
-// tests have a small heap and allocate quickly, so Main keeps an unused block on the heap,
+// ballast is the block of CollectRarely.
+var ballast []byte
+
+// CollectRarely is for the TestMain of a package that simulates or checks many runs. Such
+// tests have a small heap and allocate quickly, so CollectRarely keeps an unused block on the heap,
 // which makes garbage collection less frequent. Unlike a higher GOGC, the block adds little
 // to a large heap.
+func CollectRarely() {
+	if ballast == nil {
+		ballast = make([]byte, 64<<20)
+	}
+}
+
+// Main calls CollectRarely, runs the tests, and exits.
 func Main(m *testing.M) {
-	ballast := make([]byte, 64<<20)
-	code := m.Run()
-	runtime.KeepAlive(ballast)
-	os.Exit(code)
+	CollectRarely()
+	os.Exit(m.Run())
 }

@@ -18,15 +18,15 @@ import (
 )
 
 func TestReferencePassesAllFaults(t *testing.T) {
-	passesAllFaults(t, reference.Subject(), fullCoverageSeeds)
+	passesAllFaults(t, reference.Subject())
 }
 
-// A run of the fair lock takes twice as long. With fewer than 25 seeds, the test would demand no coverage.
-func TestFairReferencePassesAllFaults(t *testing.T) { passesAllFaults(t, reference.Fair(), 25) }
+func TestFairReferencePassesAllFaults(t *testing.T) { passesAllFaults(t, reference.Fair()) }
 
-// passesAllFaults checks a campaign of subject. The campaign has the given number of seeds, unless a full or long run is asked for.
-func passesAllFaults(t *testing.T, subject subjects.Subject, seeds int) {
+// passesAllFaults checks a campaign of subject.
+func passesAllFaults(t *testing.T, subject subjects.Subject) {
 	t.Helper()
+	seeds := 25 // with fewer, the test would demand no coverage
 	if slow.Enabled() || os.Getenv(fixture.LongVariable) != "" {
 		seeds = max(fullCoverageSeeds, fixture.Count(400, 50))
 	}

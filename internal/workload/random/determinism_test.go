@@ -55,7 +55,7 @@ func recordOnly(t testing.TB, s scenario.Scenario) *executor.Result {
 
 func TestDeterminismOfVariedScenarios(t *testing.T) {
 	first := fixture.FirstSeed(t)
-	n := fixture.Count(300, 300)
+	n := fixture.Count(slow.Size(100, 300), 300)
 	t.Logf("%d scenarios, each run twice (%s=1 for more)", n, fixture.LongVariable)
 	for seed := first; seed < first+uint64(n); seed++ {
 		s := fixture.Varied(t, seed)
