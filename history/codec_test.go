@@ -41,6 +41,7 @@ func TestReadErrors(t *testing.T) {
 		{"truncated at the end of a line", `{"schema":"lockproof.history/v2","events":2}` + "\n" + event, "line 2: truncated: the header declares 2"},
 		{"negative number of events", `{"schema":"lockproof.history/v2","events":-1}`, "line 1: events -1 is out of range"},
 		{"surplus event after a blank line", `{"schema":"lockproof.history/v2","events":0}` + "\n\n" + event, "line 3: the header declares 0"},
+		{"lines end with CR", strings.TrimSpace(minimalHeader) + "\r" + event, "end with LF or CRLF"},
 		{"two histories", minimalHeader + minimalHeader, `line 2: unknown field "schema"; a file has only one header`},
 		{"ttl is a number", `{"schema":"lockproof.history/v2","ttl":10}`, "line 1: ttl must be a string, not a number"},
 		{"null in a list", `{"schema":"lockproof.history/v2","lost_writes":[null]}`, "line 1: lost_writes.0: null is allowed only"},

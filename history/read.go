@@ -169,6 +169,8 @@ func (r *lineReader) explain(err error) error {
 		return errors.New("truncated: the file ends inside a line")
 	case bad.CutShort:
 		return errors.New("not a complete JSON object: it is truncated, or spread over lines that jq -c would join")
+	case bad.Field == "":
+		return fmt.Errorf("%w; each line must be one JSON object, and end with LF or CRLF", err)
 	case bad.Field == "at":
 		return fmt.Errorf("%w; %s", err, timeHint)
 	case bad.Field == "schema" && r.number > 1:

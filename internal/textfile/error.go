@@ -17,7 +17,7 @@ import (
 type Error struct {
 	// Line is the line of the text, from 1. The message leaves it out.
 	Line int
-	// Field is the path to the value, such as "promises.tokens". It is empty for an error of syntax.
+	// Field is the path to the value, such as "promises.tokens". It is empty if no field is at fault.
 	Field string
 	// CutShort reports that the text ends inside a value.
 	CutShort bool
@@ -41,7 +41,8 @@ func explain(text []byte, err error) error {
 		case e.CutShort:
 			e.message = "not valid JSON: it ends too soon"
 		case errors.Is(err, jsontext.ErrDuplicateName):
-			e.message = fmt.Sprintf("duplicate field %q", path(syntax.JSONPointer))
+			e.Field = path(syntax.JSONPointer)
+			e.message = fmt.Sprintf("duplicate field %q", e.Field)
 		default:
 			e.message = fmt.Sprintf("not valid JSON: %v", syntax.Err)
 		}

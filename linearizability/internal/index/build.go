@@ -204,7 +204,7 @@ func checkGrant(e *history.Event, g *Grant) error {
 	case g.Client != e.Client:
 		return fmt.Errorf("grant %d belongs to c%d", e.Grant, g.Client)
 	case g.Lock.Name != e.Lock:
-		return fmt.Errorf("grant %d is of lock %q, not of %q", e.Grant, g.Lock.Name, e.Lock)
+		return fmt.Errorf("grant %d is of lock %+q, not of %+q", e.Grant, g.Lock.Name, e.Lock)
 	}
 	return nil
 }
@@ -357,7 +357,7 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 	case k == nil:
 		for _, other := range b.open[e.Client] {
 			if other.Op == e.Op && other.process == e.Process && other.Lock != e.Lock {
-				return fmt.Errorf("process %d has no open %v of lock %q, but one of %q", e.Process, e.Op, e.Lock, other.Lock)
+				return fmt.Errorf("process %d has no open %v of lock %+q, but one of %+q", e.Process, e.Op, e.Lock, other.Lock)
 			}
 		}
 		return fmt.Errorf("process %d has no open %v", e.Process, e.Op)
