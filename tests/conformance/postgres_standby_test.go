@@ -138,7 +138,7 @@ func TestPostgresOpenFailsIfItsCheckTimesOut(t *testing.T) {
 	p := startPrimary(t)
 	blocker, err := p.admin.Begin(t.Context())
 	storetest.Must(t, err)
-	defer blocker.Rollback(t.Context())
+	defer func() { _ = blocker.Rollback(t.Context()) }()
 	_, err = blocker.Exec(t.Context(), "ALTER VIEW pg_stat_replication SET (security_barrier)")
 	storetest.Must(t, err)
 	pool := p.appPool(t, func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["lock_timeout"] = "50ms" })

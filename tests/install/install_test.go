@@ -52,7 +52,8 @@ func (u user) later(t *testing.T, home string) user {
 	for _, name := range []string{"GOCACHE", "GOMODCACHE", "GOENV"} {
 		env = append(env, name+"="+strings.TrimSpace(u.run(t, "", "go", "env", name)))
 	}
-	u.env = append(env, "GOPROXY=off", "GOPRIVATE=", "GOBIN=", "GOPATH="+home, "HOME="+home, "XDG_CACHE_HOME="+home, "LOCKPROOF_DOCKER=off")
+	env = append(env, "GOPROXY=off", "GOPRIVATE=", "GOBIN=", "GOPATH="+home, "HOME="+home, "XDG_CACHE_HOME="+home, "LOCKPROOF_DOCKER=off")
+	u.env = env
 	return u
 }
 

@@ -81,7 +81,7 @@ func TestLockUsesRuntimeFindsViolations(t *testing.T) {
 
 // clockReaders lists the files that may read the host's clock, with the reason.
 var clockReaders = map[string]string{
-	"lock/runtime_system.go":  "it is the clock",
+	"lock/runtime_system.go": "it is the clock",
 }
 
 // deterministic lists the trees whose code must behave the same in every run.
