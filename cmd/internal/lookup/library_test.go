@@ -8,7 +8,6 @@ import (
 func TestLibrarySubjectErrors(t *testing.T) {
 	for name, want := range map[string]string{
 		"lib:nope": "the libraries are lib:redsync", "lib:redsync": "needs --backend redis, not nats",
-		"lib:client-go": "build its adapter as adapters/libraries/README.md says",
 	} {
 		if _, err := Subject(t.Context(), name, "nats", false, Untrusted); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", name, err, want)

@@ -3,7 +3,6 @@
 package libraries
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -60,10 +59,6 @@ func All() []Library {
 
 // Find returns the library with the given name.
 func Find(name string) (Library, error) {
-	if name == "lib:client-go" {
-		return Library{}, errors.New("subject lib:client-go is no longer built in; build its adapter as " +
-			"adapters/libraries/README.md says, and pass --subject exec:client-go/adapter")
-	}
 	var names []string
 	for _, l := range All() {
 		if l.Name == name {
