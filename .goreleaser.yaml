@@ -19,7 +19,7 @@ builds:
     flags: [-trimpath, -buildvcs=true]
     # -w discards the debug information, so do not spend time on generating it.
     gcflags: [all=-dwarf=false]
-    ldflags: ["-s -w -X github.com/lockproof/lockproof/cmd/internal/cli.release=v{{ .Version }}"]
+    ldflags: ["-s -w -X github.com/lockproof/lockproof/internal/version.Release=v{{ .Version }}"]
     mod_timestamp: "{{ .CommitTimestamp }}"
   - <<: *program
     id: lockbench

@@ -23,6 +23,9 @@ type Result struct {
 	// Working out Seeded takes time. So a simulated campaign leaves it false for the runs that
 	// passed.
 	Seeded bool
+	// RecordedBy is the version of Lockproof that wrote the run folder from which this result was read. It is empty
+	// for a new run, and if the folder does not say.
+	RecordedBy string
 	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
 	SubjectDigest string
 	// Model names the library that the subject is a model of, if it is one; see subjects.Subject.Model.

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/version"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -31,6 +32,7 @@ func TestFolderRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	want.Coverage = linearizability.CoverageOf(want.Params, want.History)
+	want.RecordedBy = version.Current()
 	want.Seeded = false // depends on the subject, which a folder only names
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/safefile"
+	"github.com/lockproof/lockproof/internal/version"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -38,6 +39,7 @@ const verdictSchema = "lockproof.verdict/v1"
 // verdictFile is verdict.json.
 type verdictFile struct {
 	Schema      string            `json:"schema"`
+	RecordedBy  string            `json:"lockproof_version,omitempty"`
 	Subject     string            `json:"subject_sha256,omitempty"`
 	Model       string            `json:"model_of,omitempty"`
 	Server      string            `json:"server,omitempty"`
@@ -49,7 +51,7 @@ type verdictFile struct {
 }
 
 func verdictOf(r *executor.Result) verdictFile {
-	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, Model: r.Model, Server: r.Server,
+	v := verdictFile{Schema: verdictSchema, RecordedBy: version.Current(), Subject: r.SubjectDigest, Model: r.Model, Server: r.Server,
 		TraceHash: hexHash(r.TraceHash), Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
 	if r.Outcome != nil {
 		outcome := *r.Outcome
@@ -102,7 +104,7 @@ func ReadRecord(dir string, r *executor.Result) (err error) {
 		return err
 	}
 	r.SubjectDigest, r.Model, r.Server, r.Interrupted = v.Subject, v.Model, v.Server, v.Interrupted
-	r.Counters, r.Outcome, r.Verdict = v.Counters, v.Outcome, v.Verdict
+	r.RecordedBy, r.Counters, r.Outcome, r.Verdict = clean(v.RecordedBy), v.Counters, v.Outcome, v.Verdict
 	if r.TraceHash, err = strconv.ParseUint(cmp.Or(v.TraceHash, "0"), 16, 64); err != nil {
 		return fmt.Errorf("%s: trace hash %q is not a 64-bit hexadecimal number", path, v.TraceHash)
 	}

@@ -28,6 +28,8 @@ type Section struct {
 	// Mismatch describes how a replay differs from its recording. If it is set, the
 	// verdict is unknown, because this is not the run that was requested.
 	Mismatch string
+	// Warnings qualify the verdict, and do not change it.
+	Warnings []string
 	// Misses has the faults that the user wrote down and that never fired. With any, the verdict is not ok.
 	Misses []executor.Miss
 	// NotTested lists requested faults that could not be injected, with the reason.
@@ -116,6 +118,7 @@ func (s Section) view() *view {
 	case s.Result != nil:
 		v = runView(s.Result)
 	}
+	v.Warnings = slices.Concat(v.Warnings, s.Warnings)
 	for _, m := range s.Misses {
 		v.Warnings = append(v.Warnings, `The fault "`+m.Fault.String()+`" never fired: `+m.Instead+".")
 	}

@@ -12,19 +12,16 @@ import (
 	"sync"
 
 	"github.com/lockproof/lockproof/internal/safefile"
+	"github.com/lockproof/lockproof/internal/version"
 )
 
 // MaxProgramSize bounds a program that is read or hashed, in bytes. It is several times
 // the size of a Go program that links every SDK.
 const MaxProgramSize = 1 << 30
 
-// release is the version of a program whose build does not record one: a released program (see .goreleaser.yaml),
-// or one that was built with [VersionFlag].
-var release string
-
 // VersionFlag returns the linker's flag that gives a program its version.
-func VersionFlag(version string) string {
-	return "-X=github.com/lockproof/lockproof/cmd/internal/cli.release=" + version
+func VersionFlag(name string) string {
+	return "-X=github.com/lockproof/lockproof/internal/version.Release=" + name
 }
 
 // Downloaded returns the module from which this program was built, if the go command has downloaded it,
@@ -46,18 +43,18 @@ func Version() string {
 }
 
 func versionOf(info *debug.BuildInfo) string {
-	version := cmp.Or(release, info.Main.Version, "(devel)")
+	name := cmp.Or(version.Release, info.Main.Version, "(devel)")
 	settings := map[string]string{}
 	for _, s := range info.Settings {
 		settings[s.Key] = s.Value
 	}
 	if commit := settings["vcs.revision"]; commit != "" {
-		version += " commit " + commit
+		name += " commit " + commit
 		if settings["vcs.modified"] == "true" {
-			version += " (modified)"
+			name += " (modified)"
 		}
 	}
-	return version + " " + info.GoVersion
+	return name + " " + info.GoVersion
 }
 
 // Source names the source of this program: the part of [Version] that does not depend on the compiler,
@@ -77,7 +74,7 @@ func Source() string {
 // CloneDir returns the clone in which this program was built. It is "" if the version pins the source,
 // or if the build did not record paths.
 func CloneDir() string {
-	if info, ok := debug.ReadBuildInfo(); ok && pinned(info) {
+	if version.Pinned() {
 		return ""
 	}
 	return SourceDir()
@@ -87,15 +84,15 @@ func CloneDir() string {
 // It is "" for a release and a downloaded module, and if the build did not record paths.
 func SourceDir() string {
 	_, file, _, _ := runtime.Caller(0)
-	if release != "" || Downloaded().Sum != "" || !filepath.IsAbs(file) {
+	if version.Release != "" || Downloaded().Sum != "" || !filepath.IsAbs(file) {
 		return ""
 	}
 	return filepath.Join(filepath.Dir(file), "..", "..", "..")
 }
 
 // IsRelease reports whether a result of [Source] is the tag of a release.
-func IsRelease(version string) bool {
-	return regexp.MustCompile(`^v[\d.]+(-[a-z]+[\d.]*)?$`).MatchString(version)
+func IsRelease(source string) bool {
+	return regexp.MustCompile(`^v[\d.]+(-[a-z]+[\d.]*)?$`).MatchString(source)
 }
 
 // Identity identifies this program by its contents.
@@ -119,18 +116,8 @@ var identify = sync.OnceValues(func() (id Identity, err error) {
 		return id, fmt.Errorf("identify this program: %w", err)
 	}
 	id.Source = Version()
-	if info, ok := debug.ReadBuildInfo(); !ok || !pinned(info) {
+	if !version.Pinned() {
 		id.Source += fmt.Sprintf(" sha256:%.16s", id.Binary)
 	}
 	return id, nil
 })
-
-// pinned reports whether a build is of a downloaded module, a release or an unmodified commit.
-func pinned(info *debug.BuildInfo) bool {
-	for _, s := range info.Settings {
-		if s.Key == "vcs.modified" {
-			return s.Value == "false"
-		}
-	}
-	return info.Main.Sum != "" || release != ""
-}

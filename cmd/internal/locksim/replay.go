@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
@@ -43,8 +41,9 @@ func replayCommand() *cobra.Command {
 input.
 
 A simulated run is repeated exactly. If its trace hash or history differs from
-the recording, replay shows where and exits with code 2. A live run cannot be
-repeated exactly; replay runs the same scenario again.
+the recording, replay shows where and exits with code 2. But if another version
+of Lockproof recorded it, replay says so, and gives the new run's verdict.
+A live run cannot be repeated exactly; replay runs the same scenario again.
 
 A fault that you have written into a scenario must fire, or the exit code is 2.
 
@@ -125,7 +124,11 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return out.finishEarly(cmd.Context(), s.Subject, s.Backend, err)
 	}
+	compared := compareRecording(recorded, r)
 	if f.shrink && !r.Interrupted {
+		for _, line := range compared.warnings {
+			fmt.Fprintln(cmd.ErrOrStderr(), line)
+		}
 		return out.shrinkRun(cmd.Context(), subject, r)
 	}
 	section := report.Section{Result: r}
@@ -133,10 +136,9 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		section = report.Section{Summary: search.Summarize(r)}
 	}
 	section.Misses = writtenMisses(subject, s, r)
-	var note string
-	note, section.Mismatch = compareRecording(recorded, r)
+	section.Mismatch, section.Warnings = compared.mismatch, compared.warnings
 	err = out.finish([]report.Section{section})
-	fmt.Fprintln(cmd.ErrOrStderr(), note)
+	fmt.Fprintln(cmd.ErrOrStderr(), compared.note)
 	if recorded != nil && recorded.SubjectDigest != "" && recorded.SubjectDigest != r.SubjectDigest {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the subject's program has changed since this run was recorded")
 	}
@@ -165,43 +167,6 @@ func replayProgress(s scenario.Scenario, recorded *executor.Result) cli.Progress
 	return p
 }
 
-// compareRecording compares a run with its recording. mismatch is "" if they agree.
-func compareRecording(recorded, r *executor.Result) (note, mismatch string) {
-	hash := fmt.Sprintf("trace hash %016x", r.TraceHash)
-	switch {
-	case !scenario.Simulated(r.Scenario.Backend):
-		return "a live run has no trace hash; this was a new run of the same scenario", ""
-	case recorded != nil && recorded.Interrupted:
-		return hash + "; the recorded run was interrupted and has no hash", ""
-	case r.Interrupted:
-		return "interrupted: there is no trace hash to compare", ""
-	case recorded == nil:
-		return hash, ""
-	case recorded.TraceHash != r.TraceHash:
-		mismatch = fmt.Sprintf("%016x was recorded: %s", recorded.TraceHash, explainHashMismatch(recorded.History, r.History))
-		return hash + ", but " + mismatch, mismatch
-	}
-	if where := firstDifference(recorded.History, r.History); where != "" {
-		mismatch = report.HistoryFile + " was changed after it was recorded: " + where
-	} else if !sameRun(recorded.Params, r.Params) {
-		mismatch = report.HistoryFile + " was changed after it was recorded: line 1 describes another run"
-	}
-	if mismatch != "" {
-		return hash + ", as recorded, but " + mismatch, mismatch
-	}
-	note = hash + ", as recorded"
-	if was, is := recorded.Verdict.Verdict, r.Verdict.Verdict; was != is {
-		note += fmt.Sprintf("; the recorded verdict is %s, this version of locksim says %s", was, is)
-	}
-	return note, ""
-}
-
-// sameRun compares the header fields that describe the run. Those that describe the checks
-// may differ between versions.
-func sameRun(a, b history.Params) bool {
-	return a.TTL == b.TTL && a.MaxClockDriftPPM == b.MaxClockDriftPPM && a.HealAt == b.HealAt && a.End == b.End && a.Clients == b.Clients
-}
-
 // readRecording reads a scenario file, or a run folder with its recorded result.
 func readRecording(ctx context.Context, path string) (scenario.Scenario, *executor.Result, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
@@ -216,26 +181,4 @@ func readRecording(ctx context.Context, path string) (scenario.Scenario, *execut
 		return scenario.Scenario{}, nil, err
 	}
 	return folder.Scenario, folder, nil
-}
-
-// explainHashMismatch explains why two trace hashes differ.
-func explainHashMismatch(recorded, now history.Events) string {
-	if where := firstDifference(recorded, now); where != "" {
-		return where
-	}
-	return "the histories are the same; it was recorded with another version of locksim"
-}
-
-// firstDifference describes the first line at which two histories differ, or returns "".
-// The header is line 1.
-func firstDifference(recorded, now history.Events) string {
-	for i := range min(len(recorded), len(now)) {
-		if a, b := recorded[i], now[i]; !reflect.DeepEqual(a, b) {
-			return fmt.Sprintf("the histories differ at line %d: recorded %q, now %q", i+2, a, b)
-		}
-	}
-	if len(recorded) != len(now) {
-		return fmt.Sprintf("the recorded history has %d events, this one %d", len(recorded), len(now))
-	}
-	return ""
 }

@@ -14,7 +14,8 @@ import (
 )
 
 // TestScript runs the scripts in testdata/script. In addition to the commands of
-// clitest.ScriptParams and the ones below, they can use $EXAMPLES, the examples directory.
+// clitest.ScriptParams and the ones below, they can use $EXAMPLES, the examples directory,
+// and $STORED, which has the files that earlier commits have written.
 func TestScript(t *testing.T) {
 	examples, err := filepath.Abs("../../../examples")
 	if err != nil {
@@ -25,6 +26,7 @@ func TestScript(t *testing.T) {
 	setup := p.Setup
 	p.Setup = func(env *testscript.Env) error {
 		env.Setenv("EXAMPLES", examples)
+		env.Setenv("STORED", filepath.Join(examples, "..", "tests", "formats", "testdata"))
 		return setup(env)
 	}
 	testscript.Run(t, p)
