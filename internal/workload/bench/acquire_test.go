@@ -30,9 +30,10 @@ func TestAcquireLatencyIsPaidForEachRequest(t *testing.T) {
 	wantText(t, r.Answer, ". With latency 50ms: p50 ")
 }
 
+// The bounds are those of one request, which is what the first use of a lock takes.
 func TestAcquireJitterAndPartitionsShow(t *testing.T) {
 	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{
-		Target: reference(t), Cases: []bench.Case{bench.Reacquire}, Faults: []fault.Plan{{{Effect: fault.Jitter, Amount: int64(40 * ms)}}, {{Effect: fault.Partition, Duration: 3 * time.Second}}},
+		Target: reference(t), Cases: []bench.Case{bench.FirstUse}, Faults: []fault.Plan{{{Effect: fault.Jitter, Amount: int64(40 * ms)}}, {{Effect: fault.Partition, Duration: 3 * time.Second}}},
 	}))
 	wantBetween(t, "p50 with jitter", quantile(t, r.Cells[0], 0.5), 35*ms, 50*ms)
 	wantBetween(t, "p99 with jitter", quantile(t, r.Cells[0], 0.99), 65*ms, 90*ms)
