@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
@@ -80,6 +81,7 @@ func TestOverloadedFiguresAreNotTheAnswer(t *testing.T) {
 }
 
 func TestOverloadedTrialConfirmsNothing(t *testing.T) {
+	slow.Test(t)
 	for name, overload := range map[string]func(*tuner){
 		"":                func(*tuner) {},
 		"the search":      func(t *tuner) { t.measured[0].undisturbed.stalled = 24 * time.Hour },

@@ -218,6 +218,7 @@ func stopsLate(t *testing.T) subjects.Subject {
 }
 
 func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	for _, c := range []struct {
 		subject subjects.Subject
