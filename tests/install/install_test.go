@@ -120,7 +120,7 @@ func runOnRedis(t *testing.T, u user) {
 	if out, err := exec.CommandContext(t.Context(), full, "locksim", "--version").Output(); string(out) != version {
 		t.Errorf("%q has the version %q, %v; want %q", full, out, err, version)
 	}
-	if out := u.run(t, "acquire", "lockbench", "acquire", "--backend", "redis", "--samples", "5", "--duration", "1s"); strings.Contains(out, "building") {
+	if out := u.run(t, "uncontended", "lockbench", "acquire", "--backend", "redis", "--cases", "uncontended", "--samples", "10"); strings.Contains(out, "building") {
 		t.Errorf("lockbench has built it again:\n%s", out)
 	}
 }
