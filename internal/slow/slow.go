@@ -1,6 +1,6 @@
 // Package slow is the switch for tests that take long or need more than Go.
 //
-// "go test work" skips them; "LOCKPROOF_FULL=1 go test work" runs them too.
+// "go test ./..." skips them; "LOCKPROOF_FULL=1 go test ./..." runs them too.
 package slow
 
 import (
