@@ -51,6 +51,27 @@ func TestFolderRoundTrip(t *testing.T) {
 	}
 }
 
+func TestFolderIsReadAsAnEditorSavesIt(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "run")
+	if _, err := WriteFolder(dir, Section{Result: violating()}); err != nil {
+		t.Fatal(err)
+	}
+	want, err := ReadFolder(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{ScenarioFile, HistoryFile, VerdictFile, RequestsFile} {
+		text, _ := os.ReadFile(filepath.Join(dir, name)) // a run without requests has no such file
+		saved := "\ufeff" + strings.ReplaceAll(string(text), "\n", "\r\n")
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(saved), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := ReadFolder(dir); err != nil || !cmp.Equal(want, got) {
+			t.Fatalf("%s: %v\n%s", name, err, cmp.Diff(want, got))
+		}
+	}
+}
+
 func TestFolderIsReplacedOnlyBySameRun(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "run")
 	write := func(change func(*executor.Result)) error {

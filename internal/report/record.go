@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/safefile"
+	"github.com/lockproof/lockproof/internal/textfile"
 	"github.com/lockproof/lockproof/internal/version"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability"
@@ -124,7 +125,10 @@ func readFile[T any](path string, decode func([]byte) (T, error)) (v T, err erro
 }
 
 func decodeVerdict(b []byte) (v verdictFile, err error) {
-	if err := json.Unmarshal(b, &v); err != nil {
+	if b, err = textfile.Text(b); err == nil {
+		err = json.Unmarshal(b, &v)
+	}
+	if err != nil {
 		return verdictFile{}, fmt.Errorf("verdict: %w", err)
 	}
 	if v.Schema != verdictSchema {
@@ -139,7 +143,7 @@ func readRequests(path string) (requests []wire.Request, err error) {
 		return nil, err
 	}
 	defer file.Close()
-	for dec := json.NewDecoder(file); ; {
+	for dec := json.NewDecoder(textfile.NewReader(file)); ; {
 		var q wire.Request
 		if err := dec.Decode(&q); errors.Is(err, io.EOF) {
 			return requests, nil
