@@ -101,9 +101,9 @@ func fakeDownload(t *testing.T) *debug.Module {
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive) // which cannot fail, since it writes to memory
 	for name, text := range map[string]string{
-		"go.mod":                   string(goMod.Data),
-		"cmd/internal/cli/cli.go":  "package cli\nvar release string\nfunc Print() { print(release) }",
-		"cmd/" + Full + "/main.go": "package main\nimport \"" + m.Path + "/cmd/internal/cli\"\nfunc main() { cli.Print() }",
+		"go.mod":                      string(goMod.Data),
+		"internal/version/version.go": "package version\nvar Release string",
+		"cmd/" + Full + "/main.go":    "package main\nimport \"" + m.Path + "/internal/version\"\nfunc main() { print(version.Release) }",
 	} {
 		f, _ := w.Create(root + "/" + name)
 		_, _ = f.Write([]byte(text))

@@ -10,13 +10,20 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
 // deafServer returns a server that ignores a request to shut down, as MariaDB does while it starts. Its
 // ping returns the result of ready, once the server ignores that request.
-func deafServer(ready func(*childProcess) error) *Process {
+func deafServer(t *testing.T, ready func(*childProcess) error) *Process {
+	t.Helper()
+	dir, err := tempdir.In(t.TempDir(), "deaf")
+	if err != nil {
+		t.Fatal(err)
+	}
 	return &Process{
-		name: "deaf", quit: syscall.SIGTERM, abort: syscall.SIGUSR1,
+		name: "deaf", dir: dir, quit: syscall.SIGTERM, abort: syscall.SIGUSR1,
 		command: func(int) (*exec.Cmd, error) {
 			return exec.Command("sh", "-c", "trap '' TERM; echo deaf; exec cat"), nil
 		},
@@ -41,7 +48,7 @@ func TestInterruptAbortsAServerThatIsStarting(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	var server *childProcess
-	p := deafServer(func(c *childProcess) error {
+	p := deafServer(t, func(c *childProcess) error {
 		server = c
 		interrupt()
 		return ctx.Err()
