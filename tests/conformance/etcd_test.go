@@ -37,7 +37,9 @@ func startEtcd(t *testing.T, options ...string) *container.Server {
 // connectEtcd returns a new client, which uses the address via if it is not empty.
 func connectEtcd(t testing.TB, srv *container.Server, via string) *clientv3.Client {
 	t.Helper()
-	client, err := connect.Etcd(srv.Endpoint(via, time.Second))
+	endpoint := srv.Endpoint(via, time.Second)
+	endpoint.Temporary = false // tests log in through ETCDCTL_USER, as users of lockrun do
+	client, err := connect.Etcd(endpoint)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,11 +22,13 @@ import (
 func TestMongoDBScanOfSeveralReplies(t *testing.T) {
 	const keys, size = 3, 6 << 20
 	store, collection := freshMongoDB(t)
+	patient, stop := context.WithTimeout(t.Context(), storetest.Timeout) // the store's own limit suits small records
+	defer stop()
 	for i := range keys {
-		_, err := store.CompareAndSwap(t.Context(), fmt.Sprint("dir/", i), "", make([]byte, size))
+		_, err := store.CompareAndSwap(patient, fmt.Sprint("dir/", i), "", make([]byte, size))
 		storetest.Must(t, err)
 	}
-	if records, err := store.Scan(t.Context(), "dir/"); err != nil || len(records) != keys {
+	if records, err := store.Scan(patient, "dir/"); err != nil || len(records) != keys {
 		t.Errorf("got %d records, %v; want %d", len(records), err, keys)
 	}
 
