@@ -10,6 +10,7 @@ package lock
 // waits for a live holder's next renewal, or leaves a dead holder to a later try.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,8 +33,11 @@ type suspect struct {
 	key string
 }
 
-// errAlive ends the watch of a try, because a client in its way is alive.
-var errAlive = errors.New("a client in the way is alive")
+// These end the watch of a try, whose refusal then stands.
+var (
+	errAlive  = errors.New("a client in the way is alive")
+	errNoTime = errors.New("the deadline is too near")
+)
 
 // acquireOrTakeOver is acquire. If a try is refused and has seen an overdue key, it removes the dead
 // clients in its way, and tries once more.
@@ -55,7 +59,8 @@ func (a *call) acquireOrTakeOver() (*Lease, error) {
 		return nil, held
 	}
 	switch err := a.c.callOf(a.caller, a.name, a.o, never).removeDead(*held); {
-	case errors.Is(err, errAlive):
+	case errors.Is(err, errAlive), errors.Is(err, errNoTime):
+		held.NeedsWallClock = held.NeedsWallClock && errors.Is(err, errNoTime)
 		return nil, held
 	case err != nil:
 		return nil, fmt.Errorf("acquire lock %q: %w", a.name, err)
@@ -74,7 +79,7 @@ func (a *call) reportNoTime(held *HeldError) {
 }
 
 // removeDead watches all the suspects at once, and removes them when they have expired. It returns
-// errAlive if there is no point in trying again.
+// errAlive or errNoTime if there is no point in trying again.
 func (a *call) removeDead(held HeldError) error {
 	ctx, cancel := context.WithCancelCause(context.WithValue(a.caller, givesUpKey{}, true))
 	defer cancel(nil)
@@ -89,22 +94,42 @@ func (a *call) removeDead(held HeldError) error {
 	}
 	if held.FreeIn >= timeLeft(ctx) {
 		a.reportNoTime(&held)
-		return errAlive
+		return errNoTime
 	}
 	if hook := a.cfg.Hooks.Waiting; hook != nil {
 		hook(&held)
 	}
-	t := a.behind(len(suspects) - 1)
-	var failure error
-	var once sync.Once
-	_ = parallel(a.rt, len(suspects), func(i int) error {
-		if err := a.removeIfDead(ctx, t, suspects[i]); err != nil {
-			once.Do(func() { failure = err })
-			cancel(nil)
+	return a.removeAll(ctx, suspects)
+}
+
+// removeAll removes each suspect once it has expired. A sign of life ends the watch of the others, but not
+// a write, because a refusal must leave no write of the call in doubt.
+func (s *session) removeAll(ctx context.Context, suspects []suspect) error {
+	t := s.behind(len(suspects) - 1)
+	watching, stop := context.WithCancel(ctx)
+	defer stop()
+	var watchErr error
+	var first sync.Once
+	writeErrs := make([]error, len(suspects))
+	_ = parallel(s.rt, len(suspects), func(i int) error {
+		other := suspects[i]
+		v, err := t.update(watching, other.key, other.view, func(v *view) (*record, error) {
+			_, err := s.removeIfDead(other, v)
+			return nil, cmp.Or(err, errUnchanged)
+		})
+		if err == nil {
+			_, err = t.update(ctx, other.key, v, func(v *view) (*record, error) { return s.removeIfDead(other, v) })
+			if !errors.Is(err, errAlive) {
+				writeErrs[i] = err
+			}
+		}
+		if err != nil {
+			first.Do(func() { watchErr = err })
+			stop()
 		}
 		return nil
 	})
-	return failure
+	return cmp.Or(joinErrors(slices.DeleteFunc(writeErrs, func(err error) bool { return err == nil })), watchErr)
 }
 
 // suspects returns the overdue keys in the way of the call, or errAlive if a holder seems alive. A live
@@ -144,22 +169,19 @@ func (a *call) suspects(ctx context.Context) (all []suspect, _ error) {
 	return slices.DeleteFunc(all, func(other suspect) bool { return !a.isOverdue(other.view) }), nil
 }
 
-// removeIfDead waits until the key of a suspect is open, and removes its holder, so that the next client
-// need not wait again if this one is not granted the lock. It returns errAlive if the holder renews, or
-// if the lock is released or granted meanwhile: the job of a try has then run elsewhere.
-func (s *session) removeIfDead(ctx context.Context, t *table, other suspect) error {
-	_, err := t.update(ctx, other.key, other.view, func(v *view) (*record, error) {
-		switch {
-		case v.revision == other.revision && !s.isOpen(v):
-			return nil, errWait
-		case v.revision == other.revision && isTicket(other.key):
-			return nil, nil
-		case v.revision == other.revision:
-			return v.withoutHolder(), nil
-		case v.Holder != nil, other.key == s.name && (v.Evicted != other.Holder.ID || v.Token != other.Token):
-			return nil, errAlive
-		}
-		return nil, errUnchanged
-	})
-	return err
+// removeIfDead is the editor of a suspect's key. It removes the holder once the key is open, so that the
+// next client need not wait again if this one is not granted the lock. It returns errAlive if the holder
+// has renewed, or if the lock was released or granted meanwhile: the job of a try has then run elsewhere.
+func (s *session) removeIfDead(other suspect, v *view) (*record, error) {
+	switch {
+	case v.revision == other.revision && !s.isOpen(v):
+		return nil, errWait
+	case v.revision == other.revision && isTicket(other.key):
+		return nil, nil
+	case v.revision == other.revision:
+		return v.withoutHolder(), nil
+	case v.Holder != nil, other.key == s.name && (v.Evicted != other.Holder.ID || v.Token != other.Token):
+		return nil, errAlive
+	}
+	return nil, errUnchanged
 }

@@ -198,6 +198,25 @@ func TestTryThatWatchesEndsWithoutClaimingThatLockIsHeld(t *testing.T) {
 	}
 }
 
+// A waiter that seemed dead renews while the try is removing the holder.
+func TestRefusedTryLeavesNoWriteInDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFairClient(t, memory.New(), "cron")
+		tamper(t, c.store, heldBy("dead", 5))
+		putTicket(t, c.store.Store, 1, "late", lock.Exclusive)
+		keys, _ := c.store.List(t.Context(), "lockproof-queue/")
+		ticket := strings.Replace(stored(c.store.Store, keys[0]), "9000", "90000", 1)
+		put(t, c.store.Store, keys[0], ticket)
+		time.Sleep(time.Hour)
+		c.store.always(slow, "cas")
+		time.AfterFunc(takeoverAfter+100*ms, func() { put(t, c.store.Store, keys[0], ticket) })
+		_, err := c.TryAcquire(t.Context(), "k")
+		if left := record(t, c.store); !errors.Is(err, lock.ErrHeld) || !strings.Contains(left, `"evicted":"dead"`) {
+			t.Errorf("got %v, and the record is %s", err, left)
+		}
+	})
+}
+
 func TestOneOfManyTriesTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all, mem := newTestClients(t, "a b c d")
