@@ -16,6 +16,7 @@ type options struct {
 	waitLimit       time.Duration // never if there is none
 	manualRenewal   bool
 	deleteOnRelease bool
+	firstFree       bool
 	warnLeft        time.Duration
 	warn            func(*Lease)
 	healthCheck     func(context.Context) error
@@ -58,6 +59,10 @@ func WithMode(m Mode) Option { return func(o *options) { o.mode = m } }
 func WithWaitLimit(d time.Duration) Option {
 	return func(o *options) { o.waitLimit = min(max(0, d), never/2) }
 }
+
+// WithFirstFree makes AcquireAny try the locks in the order given. By default it begins with a random
+// one, which spreads a crowd over the locks.
+func WithFirstFree() Option { return func(o *options) { o.firstFree = true } }
 
 // WithManualRenewal turns off the heartbeat: the caller renews with Lease.Renew.
 func WithManualRenewal() Option { return func(o *options) { o.manualRenewal = true } }

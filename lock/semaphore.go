@@ -49,11 +49,13 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 	return nil, joinErrors(append(slices.DeleteFunc(errs, provesFailure), more...))
 }
 
-// tryEach tries the locks until one is granted or the store fails. It begins at a random one, to spread
-// the clients over the locks.
+// tryEach tries the locks until one is granted or the store fails. See WithFirstFree for their order.
 func (c *Client) tryEach(ctx context.Context, names []string, opts []Option) (_ *Lease, errs []error) {
 	opts = append(slices.Clip(opts), WithWaitLimit(0))
-	first := int(c.rt.Uint64() % uint64(len(names)))
+	first := 0
+	if !parseOptions(opts).firstFree {
+		first = int(c.rt.Uint64() % uint64(len(names)))
+	}
 	for i := range names {
 		l, err := c.Acquire(ctx, names[(first+i)%len(names)], opts...)
 		if err == nil {

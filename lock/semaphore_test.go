@@ -228,3 +228,14 @@ func TestAcquireAnyRefusesInvalidNameAlthoughAnotherIsFree(t *testing.T) {
 		wantCalls(t, p[0].store, "it sent")
 	})
 }
+
+func TestAcquireAnyTakesFirstFreeInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, names := newTestClient(t, memory.New(), "a"), []string{"a", "b", "c", "d", "e", "f", "g", "h"}
+		for _, want := range names {
+			if l, err := c.AcquireAny(t.Context(), names, lock.WithFirstFree()); err != nil || l.Name() != want {
+				t.Fatalf("got %v, %v; want %s", l, err, want)
+			}
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/lockproof/lockproof/lock"
 )
@@ -11,8 +12,12 @@ import (
 // acquire returns the lease. The error matches lock.ErrHeld if others did not release the lock in time,
 // and never if the store failed.
 func acquire(ctx context.Context, o options, client *lock.Client, w *waitTimer) (*lock.Lease, error) {
+	acquireWithin := func(limit time.Duration) (*lock.Lease, error) {
+		// Permits are used in order, on which inspect relies to find them.
+		return client.AcquireAny(ctx, o.lockNames(), lock.WithMode(o.mode()), lock.WithFirstFree(), lock.WithWaitLimit(limit))
+	}
 	if left := w.left(); left > 0 {
-		lease, err := client.AcquireAny(ctx, o.lockNames(), lock.WithMode(o.mode()), lock.WithWaitLimit(left))
+		lease, err := acquireWithin(left)
 		switch {
 		case errors.Is(err, lock.ErrHeld) && ctx.Err() != nil: // while it was leaving the queue
 			return nil, context.Cause(ctx)
@@ -23,7 +28,7 @@ func acquire(ctx context.Context, o options, client *lock.Client, w *waitTimer) 
 	// A wait ends with a try, because the store may have failed meanwhile, and only a new answer proves a
 	// conflict. The try also replaces a dead holder, for which the wait may have been too short.
 	w.trying.Store(true)
-	lease, err := client.AcquireAny(ctx, o.lockNames(), lock.WithMode(o.mode()), lock.WithWaitLimit(0))
+	lease, err := acquireWithin(0)
 	if held, ok := errors.AsType[*lock.HeldError](err); ok && !errors.Is(err, lock.ErrRefused) {
 		return nil, conflictError(o, held)
 	}

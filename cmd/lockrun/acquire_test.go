@@ -459,8 +459,7 @@ func TestConflictMessages(t *testing.T) {
 			"--try --shared":      `lock "a" is held by "r" with token 1, and "w" waits to write before others may read`,
 			"--try --semaphore=2": `all 2 permits are in use: lock "a" is held by "r" with token 1`,
 		} {
-			// The message names either permit.
-			if got := strings.Replace(f.refused(f.start(flags)), `"a.1" is held by "p"`, `"a" is held by "r"`, 1); got != want {
+			if got := f.refused(f.start(flags)); got != want {
 				f.Errorf("%s: got %q, want %q", flags, got, want)
 			}
 		}
