@@ -158,7 +158,8 @@ func TestCostOfCrowd(t *testing.T) {
 				if clients > 32 {
 					slowtest.Simulation(t)
 				}
-				eachSetting(t, clients, func(t *testing.T, store sim.StoreConfig, fair bool) { c.run(t, clients, store, fair, time.Minute) })
+				limit := 6 * lock.Config{}.WithDefaults().TTL // dead waiters alone may cost two
+				eachSetting(t, clients, func(t *testing.T, store sim.StoreConfig, fair bool) { c.run(t, clients, store, fair, limit) })
 			})
 		}
 	}
