@@ -59,5 +59,5 @@
 // Begin with core.go, which has the four rules and shows why leases never overlap. On top of it are
 // shared mode (shared.go, evict.go), order (queue.go), pauses between tries (backoff.go), repeated
 // requests (repeat.go) and the takeover by a try (overdue.go), which acquire.go puts together.
-// docs/reference/lock-protocol.md specifies the protocol for other languages.
+// docs/lock/protocol.md specifies the protocol for other languages.
 package lock

@@ -416,7 +416,7 @@ func ExampleClient_TryAcquire_loop() {
 	// round 1 with token 1
 }
 
-// The record can be read and written in any language; docs/reference/lock-protocol.md has the rules.
+// The record can be read and written in any language; docs/lock/protocol.md has the rules.
 func Example_record() {
 	ctx := context.Background()
 	store := memory.New()

@@ -4,9 +4,9 @@
 //	lockrun --backend nats --lock nightly -- ./job args
 //
 // The command runs only while the lease is valid: it is terminated before a lease
-// that cannot be renewed expires, and killed if lockrun itself dies. docs/guides/lockrun.md
+// that cannot be renewed expires, and killed if lockrun itself dies. docs/lock/lockrun.md
 // lists the guarantees on each operating system. The subcommands list, inspect,
-// force-release and prune are for operators; see docs/guides/operate.md.
+// force-release and prune are for operators; see docs/lock/operate.md.
 //
 // The exit code is the command's, or 128+N if signal N killed it, except: 75, the
 // lock was not granted; 124, the command was terminated because the lease was

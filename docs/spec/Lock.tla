@@ -1,6 +1,6 @@
 -------------------------------- MODULE Lock --------------------------------
 (***************************************************************************)
-(* The lock of ../reference/lock-protocol.md: an exclusive lease on a key, *)
+(* The lock of ../lock/protocol.md: an exclusive lease on a key,           *)
 (* and shared mode on top of it. Calls try at any time, so nothing here    *)
 (* depends on the queue, which is in Queue.tla.                            *)
 (*                                                                         *)

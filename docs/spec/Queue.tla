@@ -1,6 +1,6 @@
 -------------------------------- MODULE Queue -------------------------------
 (***************************************************************************)
-(* The queue of ../reference/lock-protocol.md. It decides when a call may  *)
+(* The queue of ../lock/protocol.md. It decides when a call may            *)
 (* enter the lock's record: as its holder, or in its list of readers.      *)
 (* Lock.tla shows that whoever enters in conflict with an earlier call is  *)
 (* granted only after that call's lease, so leases are left out here.      *)

@@ -1,4 +1,4 @@
-"""Lockproof's exclusive lock on Redis, as docs/reference/lock-protocol.md specifies it.
+"""Lockproof's exclusive lock on Redis, as docs/lock/protocol.md specifies it.
 
     lock = Lock(redis.Redis(socket_timeout=1), "nightly")
     with lock.acquire() as lease:

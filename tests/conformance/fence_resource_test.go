@@ -14,7 +14,7 @@ import (
 
 // The TestFence tests protect a counter with fencing tokens in four stores: in
 // SQLite and PostgreSQL with package fence, and in DynamoDB and NATS with their own
-// conditional writes. docs/guides/fencing.md refers to them.
+// conditional writes. docs/lock/fencing.md refers to them.
 
 // counter is the protected resource. Both methods reject a token that is smaller than the
 // greatest one seen, with a *fence.StaleError.

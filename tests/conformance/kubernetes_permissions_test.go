@@ -59,7 +59,7 @@ func grant(t *testing.T, admin rawAPI, namespace, subject string, config *rest.C
 	})
 }
 
-// oneLease returns a user with the least permissions that docs/reference/backends.md names, on
+// oneLease returns a user with the least permissions that docs/lock/backends.md names, on
 // the Lease "report", which exists.
 func oneLease(t *testing.T) (config *rest.Config, namespace string) {
 	t.Helper()

@@ -104,7 +104,7 @@ func (s misreadStore) CompareAndSwap(ctx context.Context, key string, old lock.R
 	return revision, err
 }
 
-// The directories of a lock's other keys; see docs/reference/lock-protocol.md.
+// The directories of a lock's other keys; see docs/lock/protocol.md.
 const (
 	queuePrefix   = "lockproof-queue/"
 	readersPrefix = "lockproof-readers/"

@@ -15,7 +15,7 @@ import (
 
 // TestDocuments runs the README, the tutorial and each guide as a reader would, in an empty directory
 // beside which the checkout is ../lockproof. The go command gets the checkout when it fetches Lockproof.
-// For the guides, the programs are already installed.
+// For the guides, which include the pages about the reference lock, the programs are already installed.
 //
 // In a block of the language "console", a line that begins with "$ " is a command, and the lines after
 // it are its standard output. Numbers and spacing may differ, and "..." stands for any text. The exit
@@ -55,14 +55,15 @@ func TestDocuments(t *testing.T) {
 			install += " " + origin.Module + "/cmd/" + program + "@latest"
 		}
 		run(t, bin, step{command: install})
-		pages, _ := filepath.Glob(filepath.Join(root, documents["guides"])) // the pattern is valid
-		for _, page := range pages {
+		guides, _ := filepath.Glob(filepath.Join(root, documents["guides"])) // the patterns are valid
+		lock, _ := filepath.Glob(filepath.Join(root, documents["lock"]))
+		for _, page := range slices.Concat(guides, lock) {
 			t.Run(filepath.Base(page), func(t *testing.T) { run(t, bin, readSteps(t, page)...) })
 		}
 	})
 }
 
-var documents = map[string]string{"readme": "README.md", "tutorial": "docs/tutorial/*.md", "guides": "docs/guides/*.md"}
+var documents = map[string]string{"readme": "README.md", "tutorial": "docs/tutorial/*.md", "guides": "docs/guides/*.md", "lock": "docs/lock/*.md"}
 
 // testCommand is the one command that TestDocuments leaves out, since .ci/run runs it.
 const testCommand = "go test ./..."

@@ -252,7 +252,7 @@
   version: {number: unreleased}
   application: lockrun
   usage: It runs a shell script that works ten times a second.
-  docs: ../docs/guides/lockrun.md
+  docs: ../docs/lock/lockrun.md
 
 - id: election
   title: Lockproof's election
@@ -260,4 +260,4 @@
   version: {number: unreleased}
   application: election
   usage: A small service that works while it leads.
-  docs: ../docs/guides/election.md
+  docs: ../docs/lock/election.md
