@@ -41,6 +41,11 @@ type Finding struct {
 	// it, if that is selected. It is empty for a random run.
 	Probes []*executor.Result
 
+	// Race is the text of a race file that was played, and showed the symptom again.
+	Race string
+	// NoRace says why a finding of a library has no such file, in words that can follow "no race file: ".
+	NoRace string
+
 	// Runs is how often the scenario of Run was played, counted from Run on.
 	Runs int
 	// Shown is how many of those runs showed the symptom.
