@@ -92,7 +92,7 @@ func readSteps(t *testing.T, pattern string) (steps []step) {
 					steps = append(steps, step{command: command, text: output})
 				}
 			case language == "sh" && strings.HasPrefix(body, "# Needs "):
-			case language != "go" && language != "yaml" && language != "text":
+			case !slices.Contains([]string{"go", "json", "lua", "text", "yaml"}, language):
 				t.Errorf("%s has a block that would not be run; mark it as console:\n%s", page, body)
 			}
 		}
