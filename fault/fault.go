@@ -26,7 +26,7 @@ type Trigger struct {
 	// Start is a time since the start of the run.
 	Start time.Duration
 	// Class and Op, if set, restrict the requests that count. Op is the name of a method of the
-	// store, such as "CompareAndSwap", or of a command in the protocol of a real server.
+	// store, such as "CompareAndSwap", or of a command in the protocol of a real server. Its case does not matter.
 	Class Class
 	Op    string
 	// Moment is where in a request a Partition, Pause or Crash fires. An effect on a message has its own.
@@ -45,7 +45,7 @@ type Trigger struct {
 // Class is a class of requests to the store.
 type Class string
 
-// The classes. The simulator and a lock.Store have the first three, and an application the others.
+// The classes. Every client has the first three, and only an application the others.
 const (
 	Reads        Class = "reads"
 	Writes       Class = "writes"

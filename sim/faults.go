@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -222,7 +223,7 @@ func (w *World) picks(p *activeFault, c *call, at fault.Moment) bool {
 	switch {
 	case at != p.moment && at != countsAt, p.ended:
 		return false
-	case !p.Class.Includes(c.kind.class().ops()), p.Op != "" && p.Op != c.method():
+	case !p.Class.Includes(c.kind.class().ops()), p.Op != "" && !strings.EqualFold(p.Op, c.method()):
 		return false
 	case p.Nth == 0:
 		return at == p.moment && (p.Every || w.perMille(w.chance, p.Chance))

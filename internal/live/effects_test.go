@@ -175,7 +175,7 @@ func TestCheckRefusesWhatTargetsLack(t *testing.T) {
 	}
 	n := newNetwork(t)
 	for _, line := range []string{
-		"latency c0 5ms writes", "lose-reply c0 reads nth=1", "lose-reply c0 lock every", "refuse store 5%", "duplicate-request c0 5%",
+		"latency c0 5ms writes", "lose-reply c0 lock every", "refuse store 5%", "duplicate-request c0 5%",
 	} {
 		if err := n.targets.Check(plan(t, line)[0]); !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("%s: %v", line, err)

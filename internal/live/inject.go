@@ -40,10 +40,7 @@ func (t Targets) Check(f fault.Fault) error {
 		if err := t.lacks(c).Check(f); err != nil {
 			return err
 		}
-		known := c.storeLogs()
-		if f.Class.OfApplication() {
-			known = t.Classify != nil
-		}
+		known := !f.Class.OfApplication() || t.Classify != nil
 		if f.Class != fault.AllRequests && (!known || !f.AtRequest()) {
 			return fault.UnsupportedError(fmt.Sprintf("the class %q cannot be told from other requests here", f.Class))
 		}

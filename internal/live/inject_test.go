@@ -444,3 +444,15 @@ func TestInjectUnsupported(t *testing.T) {
 		t.Errorf("a fault of a client that does not exist: got %v", err)
 	}
 }
+
+func TestInjectPicksRequestOnWireByClassOrName(t *testing.T) {
+	for _, trigger := range []fault.Trigger{{Class: fault.Writes, Nth: 1}, {Op: "Del", Nth: 1}} {
+		n := newNetwork(t)
+		in := inject(t, n.targets, fault.DelayRequest, trigger)
+		c := n.connect(0)
+		in.expectArmed()
+		c.command("DEL held")
+		in.await()
+		expectFate(t, n.log.Get(2), "delay-request")
+	}
+}

@@ -143,14 +143,14 @@ func (s *Store) Capabilities() lock.Capabilities {
 
 // Get implements lock.Store.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
-	return do(ctx, s, call{method: methodGet, key: key}, func(ctx context.Context) (lock.Record, error) {
+	return do(ctx, s, call{method: "Get", key: key}, func(ctx context.Context) (lock.Record, error) {
 		return s.inner.Get(ctx, key)
 	})
 }
 
 // Scan implements lock.Scanner.
 func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
-	return do(ctx, s, call{method: methodScan, key: dir}, func(ctx context.Context) (map[string]lock.Record, error) {
+	return do(ctx, s, call{method: "Scan", key: dir}, func(ctx context.Context) (map[string]lock.Record, error) {
 		return subjects.Scan(ctx, s.inner, dir)
 	})
 }

@@ -7,17 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The methods of a store that do not write.
-const (
-	methodGet  = "Get"
-	methodScan = "Scan"
-	methodWait = "Wait"
-)
+// methodWait is the method of a store that waits for a change.
+const methodWait = "Wait"
 
 var errReset = errors.New("live: the connection was reset")
 
@@ -27,17 +22,6 @@ type call struct {
 	key    string
 	old    lock.Revision
 	value  []byte
-}
-
-// classOf returns the class of a store's method.
-func classOf(method string) fault.Class {
-	switch method {
-	case methodGet, methodScan:
-		return fault.Reads
-	case methodWait:
-		return fault.Waits
-	}
-	return fault.Writes
 }
 
 // logSent logs a call as a request. It returns 0 if calls are not logged, or if this one sends nothing

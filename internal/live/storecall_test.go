@@ -136,7 +136,7 @@ func TestStoreCountsOnlyRequestsSinceInject(t *testing.T) {
 		in.end()
 		join()
 		want := wire.Request{
-			Op: "Wait", Text: "Wait k", Reply: "revision " + string(revision) + ": v",
+			Op: "Wait", Class: fault.Waits, Text: "Wait k", Reply: "revision " + string(revision) + ": v",
 			Sent: 1, Delivered: 1, Replied: 1, Answered: 1 + time.Second, Fault: fault.DelayReply,
 		}
 		if diff := cmp.Diff(want, r.requests.Get(4), cmpopts.IgnoreUnexported(want)); diff != "" {

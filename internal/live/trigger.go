@@ -2,6 +2,7 @@ package live
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -84,12 +85,12 @@ func (in *injection) picks(t *tap, id wire.ID) bool {
 // matches reports whether a request is one of those from which the trigger picks.
 func (in *injection) matches(t *tap, id wire.ID) bool {
 	switch r := t.log.Get(id); {
-	case r.Client != t.client, r.Background, in.Op != "" && r.Op != in.Op:
+	case r.Client != t.client, r.Background, in.Op != "" && !strings.EqualFold(r.Op, in.Op):
 		return false
 	case in.Class.OfApplication():
 		return in.targets.Classify(r) == in.Class
 	default:
-		return in.Class.Includes(classOf(r.Op))
+		return in.Class.Includes(r.Class)
 	}
 }
 

@@ -88,7 +88,7 @@ func (p plainHTTP) request(r *http.Request, body []byte) Request {
 		}
 	}
 	isPing := slices.Contains([]string{"/ping", "/health", "/healthz", "/livez", "/readyz", "/version"}, r.URL.Path)
-	q := Request{Op: tidy(op, maxLine), Text: tidy(words(text, p.fields(body)), maxLine), Background: isPing}
+	q := Request{Op: tidy(op, maxLine), Text: tidy(words(text, p.fields(body)), maxLine), Background: isPing, Class: p.class(r)}
 	if _, ttl, ok := strings.Cut(p.fields(body), "TTL="); ok {
 		ttl, _, _ = strings.Cut(ttl, " ")
 		q.Lease, _ = time.ParseDuration(ttl) // the server will say what is wrong with it
@@ -227,7 +227,7 @@ func (d dynamoDB) request(_ *http.Request, body []byte) Request {
 	}
 	q := Request{Op: d.op, Text: words(d.op, r.Key.String(), expand(r.KeyConditionExpression), consistency,
 		labeled("if ", expand(r.ConditionExpression)), expand(r.UpdateExpression), labeled("item ", r.Item.String()))}
-	q.Gloss = d.batch(body)
+	q.Gloss, q.Class = d.batch(body), dynamoDBClasses.of(d.op)
 	if key := strings.Fields(r.Key.String()); d.op == "DeleteItem" && len(key) > 0 {
 		q.Deletes = &Deletion{From: key[0], Keys: key[1:]} // a key has one or two attributes, and both must match
 	}
@@ -371,7 +371,7 @@ func (k kubernetes) request(r *http.Request, body []byte) Request {
 	o := readObject(body)
 	op, name := verb+" "+k.resource, cmp.Or(k.name, o.Metadata.Name, query.Get("fieldSelector"))
 	version := cmp.Or(o.Metadata.ResourceVersion, o.Preconditions.ResourceVersion)
-	q := Request{Op: op, Text: words(op, tidy(name, maxValue), labeled("if version ", version), o.holder())}
+	q := Request{Op: op, Class: KubernetesClass(op), Text: words(op, tidy(name, maxValue), labeled("if version ", version), o.holder())}
 	if holder := o.Spec.HolderIdentity; holder != nil && *holder != "" { // a release states a duration too
 		q.Lease = time.Duration(o.Spec.LeaseDurationSeconds) * time.Second
 	}

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/lockproof/lockproof/fault"
 )
 
 const (
@@ -46,6 +48,8 @@ type Conn struct {
 	substitute []byte
 	// transaction has the writes of the open transaction.
 	transaction []ID
+	// writing reports that the open transaction of SQL has written or locked something, so that its end is a write.
+	writing bool
 }
 
 // stream is the state of one direction.
@@ -332,6 +336,12 @@ func (c *Conn) tell(r Request) ID {
 		}
 	}
 	r.Connection = c.number
+	switch {
+	case r.Background:
+		r.Class = noClass
+	case c.writing && slices.Contains(endVerbs, r.Op):
+		r.Class = fault.Writes
+	}
 	return c.log.Sent(r)
 }
 

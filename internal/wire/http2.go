@@ -179,7 +179,7 @@ func (d *http2) fromClient(c *Conn, b []byte) message {
 		text := s.method + " (" + size(len(f.payload)) + ")"
 		r := Request{Op: s.method, Text: text, Background: isSetup, Lease: etcdLease(s.method, f.payload), refusal: grpcRefusal}
 		r.Takes, r.Releases = etcdHolds(s.method, f.payload)
-		r.Gloss = etcdGloss(s.method, f.payload)
+		r.Gloss, r.Class = etcdGloss(s.method, f.payload), etcdClass(s.method, f.payload)
 		m.id = c.ask(r, s)
 	case s.request != nil && f.kind <= http2Headers:
 		m.id = s.continueRequest(c, f)

@@ -28,6 +28,9 @@ type Request struct {
 	// values or ids, so it identifies the same request in another run. For an unknown protocol it is
 	// "write", so such a request is known only by its position.
 	Op string `json:"op"`
+	// Class is fault.Reads, fault.Writes or fault.Waits. It is empty for a request that only prepares others, and
+	// for one of an unknown protocol.
+	Class fault.Class `json:"-"`
 	// Text is the request on one line, and Reply its reply.
 	Text  string `json:"text"`
 	Reply string `json:"reply,omitempty"`

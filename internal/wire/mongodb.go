@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/fault"
 )
 
 // The framing of mongodb.com/docs/manual/reference/mongodb-wire-protocol.
@@ -98,6 +100,10 @@ func (mongoDB) fromClient(c *Conn, b []byte) message {
 	r := background("hello")
 	if m.opcode == mongoMsg {
 		r = mongoCommand(m.fields)
+		r.Class = mongoClasses.of(r.Op)
+		if stages := m.fields.get("pipeline").fields; len(stages) > 0 && stages[0].fields.get("$changeStream").name != "" {
+			r.Class = fault.Waits
+		}
 	}
 	if m.flags&mongoMoreToCome != 0 { // an unacknowledged write
 		return message{size: size, id: c.tell(r)}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/lockproof/lockproof/fault"
 )
 
 // maxInboxes is how many unanswered requests are remembered: far more than a lock has in flight.
@@ -102,6 +104,9 @@ func (d *nats) fromClient(c *Conn, b []byte) message {
 		d.subscriptions = slices.DeleteFunc(d.subscriptions, func(s subscription) bool { return s.sid == m.args[0] })
 	case strings.HasSuffix(m.verb, "PUB"):
 		r = published(m)
+		if !strings.HasPrefix(m.args[0], "$SYS.") {
+			r.Class = natsClasses.of(r.Op)
+		}
 		if len(m.args) > 1 {
 			// Some requests get no reply at their inbox, such as a consumer's pull.
 			c.pending = c.pending[max(0, len(c.pending)-maxInboxes):]
@@ -194,7 +199,7 @@ func (*nats) fromServer(c *Conn, b []byte) message {
 	case isDelivery(m):
 		// A consumer's message comes under its own subject, even if the client has pulled it. So it answers
 		// no request, and gets an entry of its own, at which a fault can fire as at any reply.
-		id := c.tell(Request{Op: "JS.MSG", Text: words("JS.MSG", storedMessage(m.args[2])), Pushed: true})
+		id := c.tell(Request{Op: "JS.MSG", Class: fault.Waits, Text: words("JS.MSG", storedMessage(m.args[2])), Pushed: true})
 		c.log.Delivered(id)
 		c.log.Replied(id, line(words(value(m.args[0], maxValue), value(string(m.payload), maxPart))))
 		return message{size: size, id: id}

@@ -142,6 +142,9 @@ func (d *resp) fromClient(c *Conn, b []byte) message {
 	if r.Op == "CLIENT REPLY" { // from here on, commands may have no reply
 		return message{size: invalid}
 	}
+	if !d.multi || r.Op == "EXEC" { // until then, the server only queues the commands
+		r.Class = redisClass(r)
+	}
 	id := c.ask(r, len(args)-1)
 	if d.multi || r.Op == "MULTI" || strings.HasSuffix(r.Op, "SUBSCRIBE") {
 		c.commit(id)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
@@ -39,8 +40,7 @@ func sqlRequest(executed []statement) Request {
 		sql := plainSQL(s.sql)
 		for part := range strings.SplitSeq(strings.ToUpper(sql), ";") {
 			part = strings.TrimLeft(part, " (")
-			verb := part[:len(part)-len(strings.TrimLeft(part, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"))]
-			switch {
+			switch verb := sqlVerb(part); {
 			case verb == "BEGIN" || verb == "START":
 				begin = verb
 			case part == "SELECT 1" || slices.Contains(setupVerbs, verb):
@@ -57,6 +57,7 @@ func sqlRequest(executed []statement) Request {
 	}
 	text := cmp.Or(strings.Join(texts, "; "), "ping")
 	r := Request{Op: cmp.Or(op, begin, setup, "ping"), Text: text, Background: op == "" && begin == ""}
+	r.Class = sqlClass(executed)
 	switch {
 	case slices.Contains(writeVerbs, op):
 		r.refusal = nothingWritten
@@ -75,6 +76,14 @@ func sqlRequest(executed []statement) Request {
 	}
 	return r
 }
+
+// sqlVerb returns the first word of a statement in upper case.
+func sqlVerb(sql string) string {
+	return sql[:len(sql)-len(strings.TrimLeft(sql, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"))]
+}
+
+// endVerbs begin the statements that end a transaction.
+var endVerbs = []string{"COMMIT", "END", "ROLLBACK"}
 
 // writeVerbs begin the statements that change rows.
 var writeVerbs = []string{"INSERT", "UPDATE", "DELETE", "MERGE", "REPLACE"}
@@ -135,6 +144,8 @@ func (s statement) deletion() *Deletion {
 
 // followTransaction notes what the reply to the oldest request means for a transaction, which is open afterwards or not.
 func followTransaction(c *Conn, open bool, reply string) {
+	id := c.pending[0].id
+	c.writing = open && (c.writing || id > 0 && c.log.Get(id).Class == fault.Writes)
 	switch request := c.pending[0]; {
 	case !open:
 		aborted := request.op == "ROLLBACK" || rolledBack.MatchString(reply) || errorReply.MatchString(reply)

@@ -21,7 +21,7 @@ func StoreCall(client int, method, key, old string, value []byte) Request {
 	case method == "CompareAndSwap":
 		text += " if absent"
 	}
-	return Request{Client: client, Op: method, Text: text + recordText(value)}
+	return Request{Client: client, Op: method, Class: storeClasses.of(method), Text: text + recordText(value)}
 }
 
 // StoreReply describes the reply to a successful store call. revision and value are empty if the
@@ -86,6 +86,7 @@ func FileCall(client int, op string, args []string, data string) Request {
 		text += " " + value(data, maxValue)
 	}
 	r := Request{Client: client, Op: op, Text: line(text), File: true, Infallible: op == "close" || op == "unlock"}
+	r.Class = fileClass(op, args)
 	if op == "flock" || op == "fcntl" {
 		r.Takes.Name = args[0]
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/lockproof/lockproof/fault"
 )
 
 // zkConnect is a ConnectRequest up to the length of its password: a size, version 0, the last zxid, a
@@ -95,7 +97,10 @@ func (d *zooKeeper) fromClient(c *Conn, b []byte) message {
 		return message{size: size, id: c.ask(background(op), xid)}
 	default:
 		record := body
-		r := Request{Op: op, Text: zkRequest(code, &body)}
+		r := Request{Op: op, Class: zkClasses.of(op), Text: zkRequest(code, &body)}
+		if r.Class == fault.Reads && strings.HasSuffix(r.Text, " and watch") {
+			r.Class = fault.Waits
+		}
 		describeNode(&r, record.buffer())
 		return message{size: size, id: c.ask(r, xid)}
 	}

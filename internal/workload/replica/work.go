@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/redact"
@@ -27,10 +28,9 @@ import (
 // These patterns define work on Kubernetes if the user gives no --work. They match the operation of a
 // request, which is a verb and a resource, as in "update pods".
 var (
-	// kubernetesWrite matches any write. A write is work unless notWork or oldLock excludes it.
-	kubernetesWrite = regexp.MustCompile(`^(create|update|patch|delete) `)
-	// notWork matches the resources that a standby may write too: Leases, Events and access reviews.
-	notWork = regexp.MustCompile(`^\w+ (leases|events|\w+reviews)$`)
+	// notWork matches Leases, which a standby may write too. Any other write (see wire.KubernetesClass)
+	// is work, unless oldLock excludes it.
+	notWork = regexp.MustCompile(`^\w+ leases$`)
 	// oldLock matches the resources in which applications kept their locks before Kubernetes had
 	// Leases. A write of such a resource is not work if it matches the pattern of the lock's
 	// requests; see Classifier.NamesLock.
@@ -100,7 +100,7 @@ func NewClassifier(pattern string, measured history.Work, secrets *redact.Redact
 func (c *Classifier) Attempts(q wire.Request) bool {
 	if c.pattern == nil {
 		isLock := oldLock.MatchString(q.Op) && c.KnowsLock() && c.NamesLock(q)
-		return kubernetesWrite.MatchString(q.Op) && !notWork.MatchString(q.Op) && !isLock
+		return wire.KubernetesClass(q.Op) == fault.Writes && !notWork.MatchString(q.Op) && !isLock
 	}
 	// Connection upkeep, system calls on files and the start of a transaction are never work,
 	// although they may match the pattern by accident. For example, the pattern "backup" also matches
