@@ -256,3 +256,31 @@ func TestInjectAtEveryRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestInjectWhenAnotherFaultFires(t *testing.T) {
+	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
+	log := logRequests(w)
+	var ends []func() error
+	var holdNext func()
+	holdNext = func() {
+		end, err := w.Inject(fault.Fault{Effect: fault.DelayRequest, Op: "put", Nth: 1}, holdNext)
+		if err != nil {
+			t.Error(err)
+		}
+		ends = append(ends, end)
+	}
+	holdNext()
+	n := w.Node(0)
+	for range 3 {
+		n.Go(func() { _, _ = n.Store().Put(context.Background(), "k", []byte("v")) })
+	}
+	for i := range 3 {
+		w.At(time.Duration(3-i)*time.Second, func() { _ = ends[i]() })
+	}
+	run(t, w, time.Minute)
+	for i := range 3 {
+		if r := log.Get(wire.ID(i + 1)); r.Delivered.Truncate(time.Second) != time.Duration(3-i)*time.Second {
+			t.Errorf("request %d was delivered at %s", i, r.Delivered)
+		}
+	}
+}

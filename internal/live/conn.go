@@ -35,7 +35,7 @@ type conn struct {
 	end      context.CancelFunc
 
 	decoder *wire.Conn // nil unless requests are logged
-	queues  [directions]chan *chunk
+	queues  [directions]*line
 	// replying is held from decoding replies until they are queued, so that the proxy's own replies
 	// cannot overtake them.
 	replying   sync.Mutex
@@ -61,6 +61,13 @@ type chunk struct {
 	id    wire.ID // the request that the bytes are, or answer
 	due   time.Time
 	end   streamEnd
+
+	faults []*injection // that have fired at it
+	reply  []byte       // of the one whose fate is answered
+
+	holds     int  // faults that keep it in its line; guarded by line.mu
+	overtakes bool // once those have ended, it passes the chunks that still wait
+	leads     bool // a chunk that passes it takes it along, as a request needs the subscription for its reply
 }
 
 type streamEnd int
@@ -164,22 +171,10 @@ func (c *conn) forward(dir Direction, from, to stream) {
 }
 
 // enqueue queues a chunk, unless the connection ends first.
-func (c *conn) enqueue(dir Direction, next *chunk) {
-	select {
-	case c.queues[dir] <- next:
-	case <-c.ctx.Done():
-	}
-}
+func (c *conn) enqueue(dir Direction, next *chunk) { c.queues[dir].add(c.ctx, next) }
 
 // dequeue returns the next chunk, or nil if the connection ends first.
-func (c *conn) dequeue(dir Direction) *chunk {
-	select {
-	case next := <-c.queues[dir]:
-		return next
-	case <-c.ctx.Done():
-		return nil
-	}
-}
+func (c *conn) dequeue(dir Direction) *chunk { return c.queues[dir].take(c.ctx) }
 
 // read queues the bytes from one side, followed by the end of the stream.
 func (c *conn) read(dir Direction, from stream) {
@@ -214,19 +209,36 @@ func (c *conn) queue(dir Direction, b []byte, over bool, due time.Time) {
 		c.replying.Lock()
 		defer c.replying.Unlock()
 	}
+	var chunks []*chunk
+	if race := c.proxy.tap.race; race != nil {
+		chunks = c.raceChunks(race, dir, b, over)
+	} else {
+		chunks = c.chunks(dir, b, over)
+	}
+	for _, next := range chunks {
+		next.due = due
+		c.enqueue(dir, next)
+	}
+}
+
+// chunks returns the messages that the next bytes complete.
+func (c *conn) chunks(dir Direction, b []byte, over bool) (chunks []*chunk) {
 	for _, f := range c.frames(dir, b, over) {
 		// Except in NATS, the client would take the reply to a duplicate for that to its next request.
 		if !f.Duplicate || c.speaks(NATS) {
-			c.enqueue(dir, &chunk{bytes: f.Bytes, id: f.ID, due: due})
+			chunks = append(chunks, &chunk{bytes: f.Bytes, id: f.ID})
 		}
 	}
+	return chunks
 }
 
 // respond queues a reply on behalf of the server. It is delayed, held or lost like a real one.
 func (c *conn) respond(id wire.ID, reply []byte) {
 	c.replying.Lock()
 	defer c.replying.Unlock()
-	c.enqueue(Replies, &chunk{bytes: reply, id: id, due: time.Now().Add(c.proxy.delay(Replies))})
+	next := &chunk{bytes: reply, id: id, due: time.Now().Add(c.proxy.delay(Replies)), overtakes: c.speaks(NATS)}
+	c.fire(Replies, next, true)
+	c.enqueue(Replies, next)
 }
 
 // delay draws the transit time of a chunk that departs now.

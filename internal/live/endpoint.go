@@ -104,7 +104,7 @@ func (d *Endpoint) accept(client *net.TCPConn) {
 		c.decoder = log.NewConn(p.config.Client, p.config.Server)
 	}
 	for dir := range directions {
-		c.queues[dir] = make(chan *chunk, maxChunksInFlight)
+		c.queues[dir] = newLine()
 	}
 	c.ctx, c.end = context.WithCancel(context.Background())
 	if d.listener == nil || d.closed {

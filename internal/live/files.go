@@ -45,7 +45,7 @@ func (f *Files) serve(c *filecall.Call) {
 // fate, which is muted if the process is killed.
 func (f *Files) intercept(c *filecall.Call, id wire.ID, dir Direction) fate {
 	outcome := passed
-	for _, in := range f.tap.reach(id, dir, func(in *injection) bool { return in.fate != answered || !f.tap.log.Get(id).Infallible }) {
+	for _, in := range f.tap.reach(id, dir, false, func(in *injection) bool { return in.fate != answered || !f.tap.log.Get(id).Infallible }) {
 		waits := in.holds || in.fate == muted // the thread must not outrun the signal that kills it
 		if waits && !c.Hold(in.ended) {
 			return muted

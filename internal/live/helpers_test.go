@@ -58,6 +58,12 @@ type lineServer struct {
 
 func newLineServer(t *testing.T) *lineServer {
 	t.Helper()
+	return newAnsweringServer(t, func(line string) (received, reply string) { return strings.TrimSuffix(line, "\n"), line })
+}
+
+// newAnsweringServer is like newLineServer, but respond says what to report, if anything, and what to reply.
+func newAnsweringServer(t *testing.T, respond func(line string) (received, reply string)) *lineServer {
+	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +76,7 @@ func newLineServer(t *testing.T) *lineServer {
 			if err != nil {
 				return
 			}
-			r.Go(func() { s.answer(conn) })
+			r.Go(func() { s.answer(conn, respond) })
 		}
 	})
 	t.Cleanup(func() {
@@ -84,7 +90,7 @@ func newLineServer(t *testing.T) *lineServer {
 	return s
 }
 
-func (s *lineServer) answer(conn net.Conn) {
+func (s *lineServer) answer(conn net.Conn, respond func(string) (received, reply string)) {
 	defer conn.Close()
 	lines := bufio.NewReader(conn)
 	for {
@@ -93,8 +99,11 @@ func (s *lineServer) answer(conn net.Conn) {
 			s.received <- "end: " + endOf(err)
 			return
 		}
-		s.received <- strings.TrimSuffix(line, "\n")
-		if _, err := io.WriteString(conn, line); err != nil {
+		received, reply := respond(line)
+		if received != "" {
+			s.received <- received
+		}
+		if _, err := io.WriteString(conn, reply); err != nil {
 			s.received <- "end: " + endOf(err)
 			return
 		}

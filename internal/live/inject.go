@@ -61,8 +61,8 @@ func (t Targets) involved(f fault.Fault) []Client {
 
 // Inject starts f now, or returns the error of Check. Start and Duration are ignored: the fault lasts until end
 // is called, which disarms it if it has not fired and has no effect the second time. fired, if not nil, is
-// called once, before the client can notice the fault; it must not block or call end. Inject is safe for
-// concurrent use, and faults may overlap. For a fault of the server, Inject and end wait for the server.
+// called once, before the client can notice the fault; it must not block or call end, but may call Inject. Inject
+// is safe for concurrent use, and faults may overlap. For a fault of the server, Inject and end wait for the server.
 //
 // A fault at requests fires where they are logged, and one with a Chance counts as fired at once. Background
 // requests do not count. Before is the same as Sent, and Answered the same as Applied, except that a partition
@@ -103,7 +103,7 @@ func (in *injection) start() error {
 	for _, t := range in.taps {
 		t.add(in)
 	}
-	in.counted = in.taps[0].log.Last() // after add, so that no request that counts can pass unseen
+	in.counted = in.taps[0].last() // after add, so that no request that counts can pass unseen
 	if in.Chance > 0 {
 		in.fire()
 	}

@@ -26,6 +26,10 @@ func (p Protocol) Repeats() bool { return p == HTTP1 || p == NATS }
 // may abandon the requests of a closed connection.
 const lingerTime = 100 * time.Millisecond
 
+// httpLingerTime replaces lingerTime for HTTP/1 in a race, whose outcome must not depend on how busy the server is.
+// No lock ends with such a connection, so the server can learn of its end late.
+const httpLingerTime = 10 * time.Second
+
 // stopTime is how long a process may need to stop. After that, the reply to a paused client waits in its
 // socket, and not in the proxy, where it would race with the client's timeout once the pause ends.
 const stopTime = 100 * time.Millisecond
@@ -55,23 +59,22 @@ func (c *conn) frames(dir Direction, b []byte, over bool) (frames []wire.Frame) 
 
 func (c *conn) speaks(p Protocol) bool { return c.decoder.Protocol() == string(p) }
 
-// checkProtocol records an error if the connection has stopped following a protocol that faults rely on.
+// checkProtocol records an error if the connection has stopped following a protocol that faults rely on. A race
+// needs none, since it notices by itself that a fault has not fired.
 func (c *conn) checkProtocol(dir Direction) {
-	if want := c.proxy.config.Protocol; want.Repeats() && !c.speaks("") && !c.speaks(want) {
+	if want := c.proxy.config.Protocol; c.proxy.tap.race == nil && want.Repeats() && !c.speaks("") && !c.speaks(want) {
 		c.proxy.recordProtocolError(fmt.Errorf("live: %s do not follow the protocol %s, which faults rely on: they are %s", dir, want, c.decoder.Protocol()))
 	}
 }
 
-// intercept fires the faults that wait for a chunk, and applies them to it. It returns false
-// if the chunk is lost, and with it the rest of the stream.
-func (c *conn) intercept(dir Direction, next *chunk) bool {
-	var reply []byte
+// fire fires the faults that wait for a chunk: those that do so when it is sent, or else those that wait for its turn.
+func (c *conn) fire(dir Direction, next *chunk, whenSent bool) {
 	can := func(in *injection) (ok bool) {
 		if in.fate == answered {
-			reply, ok = in.reply(c.decoder, next.id)
+			next.reply, ok = in.reply(c.decoder, next.id)
 			return ok
 		}
-		return in.fate != repeated || c.decoder.Separable(next.id)
+		return in.fate != repeated || Protocol(c.decoder.Protocol()).Repeats() && c.decoder.Separable(next.id)
 	}
 	// A client may die as soon as a fault has fired. So mark a request as held before that.
 	prepare := func(in *injection) bool {
@@ -83,7 +86,14 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 		}
 		return fires
 	}
-	for _, in := range c.proxy.tap.reach(next.id, dir, prepare) {
+	next.faults = append(next.faults, c.proxy.tap.reach(next.id, dir, whenSent, prepare)...)
+}
+
+// intercept applies to a chunk, whose turn has come, the faults that fire at it. It returns false
+// if the chunk is lost, and with it the rest of the stream.
+func (c *conn) intercept(dir Direction, next *chunk) bool {
+	c.fire(dir, next, false)
+	for _, in := range next.faults {
 		if in.holds && !c.hold(dir, in) {
 			return false
 		}
@@ -92,7 +102,7 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 			c.decoder.Repeat(next.id)
 			next.bytes = bytes.Repeat(next.bytes, 2)
 		case answered:
-			c.respond(next.id, reply)
+			c.respond(next.id, next.reply)
 			next.bytes, next.id = c.decoder.Withdraw(next.bytes), 0
 		case reset:
 			next.bytes, next.end = nil, aborted
@@ -115,9 +125,9 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 }
 
 // lose drops a message, and reports whether its stream goes on. Only NATS, which delivers at most once, can lose
-// messages at random from a connection that works.
+// messages from a connection that works, which it does at random and in a race.
 func (c *conn) lose(next *chunk, in *injection) bool {
-	if in.Chance > 0 && c.speaks(NATS) {
+	if (in.Chance > 0 || c.proxy.tap.race != nil) && c.speaks(NATS) {
 		c.decoder.Drop(next.id)
 		next.bytes = nil
 		return true
@@ -133,7 +143,11 @@ func (c *conn) lose(next *chunk, in *injection) bool {
 // hold waits until the fault t ends, or has paused the receiver. It returns false if the chunk that it held is lost after all.
 func (c *conn) hold(dir Direction, t *injection) bool {
 	if dir == Requests {
-		defer func() { c.lingerUntil = time.Now().Add(lingerTime) }()
+		linger := lingerTime
+		if c.proxy.tap.race != nil && c.speaks(HTTP1) {
+			linger = httpLingerTime
+		}
+		defer func() { c.lingerUntil = time.Now().Add(linger) }()
 	}
 	var stopped <-chan time.Time
 	if dir == Replies && t.Effect == fault.Pause {

@@ -38,6 +38,8 @@ type ProxyConfig struct {
 	// requests need it.
 	Log            *wire.Log
 	Client, Server int
+	// Race, if set, makes the proxy take part in that race. It needs Log.
+	Race *Race
 }
 
 // Proxy forwards the TCP connections between one client and the server on the loopback
@@ -123,7 +125,7 @@ func NewProxy(upstream string, config ProxyConfig) (*Proxy, error) {
 	p := &Proxy{
 		config:   config,
 		upstream: upstream,
-		tap:      tap{name: config.Name, chooser: config.Chooser, log: config.Log, client: config.Client},
+		tap:      tap{name: config.Name, chooser: config.Chooser, log: config.Log, client: config.Client, race: config.Race},
 		conns:    make(map[*conn]struct{}),
 	}
 	p.changed.L = &p.mu

@@ -144,7 +144,7 @@ func (f *StoreFaults) intercept(ctx context.Context, id wire.ID, dir Direction) 
 		return nil, 0, unanswered(ctx, dir)
 	}
 	copies = 1
-	for _, in := range f.reach(id, dir, func(*injection) bool { return true }) {
+	for _, in := range f.reach(id, dir, false, func(*injection) bool { return true }) {
 		if in.holds {
 			held = append(held, in)
 		}

@@ -85,7 +85,7 @@ func (in *injection) picks(t *tap, id wire.ID) bool {
 // matches reports whether a request is one of those from which the trigger picks.
 func (in *injection) matches(t *tap, id wire.ID) bool {
 	switch r := t.log.Get(id); {
-	case r.Client != t.client, r.Background, in.Op != "" && !strings.EqualFold(r.Op, in.Op):
+	case r.Client != t.client, r.Background, in.Op != "" && !t.names(in.Op, r):
 		return false
 	case in.Class.OfApplication():
 		return in.targets.Classify(r) == in.Class
@@ -128,9 +128,24 @@ type tap struct {
 	chooser *SyncChooser
 	log     *wire.Log // nil if it is not in use
 	client  int
+	race    *Race // nil unless this is a proxy's in a race
 
 	mu    sync.Mutex
 	armed []*injection // replaced, never modified
+}
+
+// names reports whether op is a name of the operation of r.
+func (t *tap) names(op string, r wire.Request) bool {
+	first, _, _ := strings.Cut(r.Op, " ")
+	return strings.EqualFold(op, r.Op) || t.race != nil && strings.EqualFold(op, first)
+}
+
+// last returns the latest request that does not count for a fault which is armed now.
+func (t *tap) last() wire.ID {
+	if t.race != nil {
+		return wire.ID(t.race.offered.Load())
+	}
+	return t.log.Last()
 }
 
 func (t *tap) add(in *injection) {
@@ -146,8 +161,9 @@ func (t *tap) remove(in *injection) {
 }
 
 // reach returns the faults that fire at request id, or at its reply. id may be 0. Once one has decided the fate
-// of the message, those that would only act on it do not fire.
-func (t *tap) reach(id wire.ID, dir Direction, can func(*injection) bool) (fired []*injection) {
+// of the message, those that would only act on it do not fire. whenSent selects the faults for which firesWhenSent
+// holds, or the others.
+func (t *tap) reach(id wire.ID, dir Direction, whenSent bool, can func(*injection) bool) (fired []*injection) {
 	if id == 0 {
 		return nil
 	}
@@ -158,7 +174,7 @@ func (t *tap) reach(id wire.ID, dir Direction, can func(*injection) bool) (fired
 	for _, in := range armed {
 		atRequest := in.FiresAt() == fault.Before || in.FiresAt() == fault.Sent
 		preempted := decided && in.apply == nil
-		if atRequest == (dir == Requests) && !preempted && in.reach(t, id, can) {
+		if atRequest == (dir == Requests) && whenSent == t.firesWhenSent(in) && !preempted && in.reach(t, id, can) {
 			fired, decided = append(fired, in), decided || in.fate != passed
 		}
 	}

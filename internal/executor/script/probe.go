@@ -16,6 +16,9 @@ type Probe struct {
 	// Script is the name of a hand-written script, such as "hold", or of a Sequence, such as
 	// "A.acquire+A.release".
 	Script string `json:"script"`
+	// Race, if set, is the text of a race file, which has all calls and faults of the probe. Script is then
+	// only the name of the race.
+	Race string `json:"race,omitempty"`
 	// Point is where in the script the first fault begins.
 	Point Point `json:"point,omitzero"`
 	// Fault is the first fault, or the zero Fault in a run without one. The fault is armed when the

@@ -30,6 +30,8 @@ type Live struct {
 	slots []*slot
 	// log is the log of requests. It is nil if the clients' requests cannot be observed.
 	log *wire.Log
+	// race is shared by the proxies if the run plays a race file, and is nil otherwise.
+	race *live.Race
 	// targets has everything into which faults can be injected: the server, and each client's
 	// proxies, clock, process and so on.
 	targets live.Targets
@@ -86,6 +88,9 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 	if s.instance.Address(0) != "" || !External(c.Subject) || l.tracesFiles() {
 		l.log = wire.NewLog(l.Now, c.OnRequest)
 	}
+	if c.Scenario.Probe != nil && c.Scenario.Probe.Race != "" {
+		l.race = new(live.Race)
+	}
 	l.targets = live.Targets{
 		Server:         s.instance.Faults().Server(),
 		Classify:       c.Classify,
@@ -139,7 +144,7 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 		s.program.lane.client = i
 		s.program.fakeClock = slices.Contains(l.Skewed, i) || skewsWall(l.Scenario.Plan, i)
 	}
-	if l.Subject.Program != nil || l.Subject.Application != nil {
+	if l.Subject.Program != nil || l.Subject.Application != nil || l.decryptsStore() {
 		if err := s.fetchCredentials(ctx); err != nil {
 			return err
 		}
@@ -172,10 +177,14 @@ func (l *Live) addProxies(s *slot) error {
 		config.Protocol = l.server.kind.Protocol
 	}
 	// Log the requests either at the proxies or as calls of the lock.Store, but not at both.
-	if External(l.Subject) || l.Log == LogTraffic && len(addresses) > 0 && l.server.kind.Protocol != backend.TLS {
-		config.Log = l.log
+	if External(l.Subject) || l.decryptsStore() || l.Log == LogTraffic && len(addresses) > 0 && l.server.kind.Protocol != backend.TLS {
+		config.Log, config.Race = l.log, l.race
 	} else {
 		s.faults.LogTo(l.log, s.index)
+	}
+	// A race may have any fault, and its proxies report no such errors.
+	if config.Race != nil {
+		config.Protocol = l.server.kind.Protocol
 	}
 	if l.tracesFiles() {
 		s.files = live.NewFiles(l.directory, config)
@@ -192,6 +201,13 @@ func (l *Live) addProxies(s *slot) error {
 		s.proxies = append(s.proxies, p)
 	}
 	return nil
+}
+
+// decryptsStore reports whether the proxies decrypt the traffic of a Store, as they do that of an
+// external subject. Only a race that names requests on the wire needs this.
+func (l *Live) decryptsStore() bool {
+	k := l.server.kind
+	return l.race != nil && l.Log == LogTraffic && !External(l.Subject) && k.Protocol == backend.TLS && k.Attach != nil
 }
 
 // skewsWall reports whether the plan has a fault that changes the client's wall clock.
@@ -278,7 +294,7 @@ func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 		// The victim is down, and the next Run starts it. Choose the kind of process that it gets.
 		// A fault that pauses a process or sets its wall clock would hit every client in that
 		// process, so for such a fault the victim needs a process to itself.
-		p.fakeClock = skewsWall(fault.Plan{f}, 0)
+		p.fakeClock = slices.Contains(l.Skewed, 0) || skewsWall(fault.Plan{f}, 0)
 		p.lane = lane{alone: p.fakeClock || f.Effect == fault.Pause, fakeClock: p.fakeClock}
 	} else {
 		// The victim of the previous probe is reused. Remember that probe for Facts.Earlier,

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
@@ -114,5 +115,13 @@ func TestRestartInSharedProcessIsLikeANewProcess(t *testing.T) {
 	case <-second.Done():
 	case <-time.After(time.Minute):
 		t.Error("the clock was not set")
+	}
+}
+
+func TestSkewedVictimKeepsItsClock(t *testing.T) {
+	s, _ := slotUnderTest(t)
+	s.run.Skewed = []int{0}
+	if err := s.run.PlaceVictim("race", fault.Fault{}); err != nil || !s.program.fakeClock {
+		t.Errorf("client 0 would start with the host's clock (error: %v)", err)
 	}
 }

@@ -23,6 +23,8 @@ type Server struct {
 	// namespace names the bucket, table or directory that contains the data of all worlds on this
 	// Server.
 	namespace string
+	// options are those with which the backend was opened.
+	options backend.Options
 	// secrets masks passwords and tokens in messages from the server, from the server's client library
 	// and from the subject.
 	secrets *redact.Redactor
@@ -75,6 +77,7 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	server := &Server{kind: k, namespace: o.Namespace, secrets: redact.FromProcess()}
 	server.wanted, server.abandon = context.WithCancel(context.Background())
 	o.Wanted = server.wanted
+	server.options = o
 	if server.instance, err = k.Open(ctx, o); err != nil {
 		return nil, server.MaskError(fmt.Errorf("%w %s: %w", ErrOpen, s.Backend, err))
 	}

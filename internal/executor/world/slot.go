@@ -64,7 +64,8 @@ type incarnation struct {
 	store   *live.Store
 	// disconnect closes the connection that store uses.
 	disconnect func()
-	// server tells an external subject how to reach the server. It is zero for other subjects.
+	// server tells an external subject how to reach the server. It is zero for other subjects,
+	// unless Live.decryptsStore holds.
 	server subject.Server
 	// endpoints has the addresses to which an external subject connects, one on each of the
 	// client's proxies.
@@ -110,23 +111,25 @@ func (h home) kill() {
 // because the child process connects by itself.
 func (s *slot) connect() (_ *incarnation, err error) {
 	l := s.run
+	in := &incarnation{slot: s, runtime: live.NewRuntime(s.clock)}
 	connection := &backend.Connection{Access: s.access, Close: func() {}}
-	if l.Subject.New != nil && l.Subject.Program == nil {
-		if connection, err = l.server.instance.Connect(l.ctx, s.index, s.proxyAddress()); err != nil {
-			return nil, err
+	switch {
+	case l.decryptsStore():
+		if err = in.openEndpoints(s.access); err == nil {
+			connection.Store, connection.Close, err = l.server.kind.Attach(l.ctx, in.server, l.server.options)
 		}
+	case l.Subject.New != nil && l.Subject.Program == nil:
+		connection, err = l.server.instance.Connect(l.ctx, s.index, s.proxyAddress())
+	}
+	if err != nil {
+		return nil, err
 	}
 	raw, err := rawStore(l.Scenario, l.Subject, connection.Store)
 	if err != nil {
 		connection.Close()
 		return nil, err
 	}
-	in := &incarnation{
-		slot:       s,
-		runtime:    live.NewRuntime(s.clock),
-		store:      live.NewStore(raw, s.faults),
-		disconnect: connection.Close,
-	}
+	in.store, in.disconnect = live.NewStore(raw, s.faults), connection.Close
 	if External(l.Subject) {
 		if err := in.openEndpoints(connection.Access); err != nil {
 			in.end(false)
@@ -161,8 +164,8 @@ func (in *incarnation) openEndpoints(access subject.Credentials) error {
 	if termination != nil {
 		// If the subject is an application and the probe's fault is to hit a single request, allow
 		// only HTTP/1. With HTTP/2, concurrent requests share a connection, so a fault that delays
-		// one of them would delay the others too.
-		termination.HTTP1 = l.replicaFault().AtRequest()
+		// one of them would delay the others too. A race on Kubernetes needs the same.
+		termination.HTTP1 = l.replicaFault().AtRequest() || l.race != nil && l.server.kind.Protocol == backend.TLS
 	}
 	s := &in.server
 	*s = subject.Server{

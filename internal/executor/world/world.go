@@ -38,7 +38,7 @@ type World interface {
 	// reply, apply to one request, and take effect only when a client sends that request. If this
 	// world cannot inject f, the error wraps errors.ErrUnsupported.
 	//
-	// When f takes effect, the world calls fired(), which must not block.
+	// When f takes effect, the world calls fired(), which must not block, but may call Inject.
 	Inject(f fault.Fault, fired func()) (end func() error, err error)
 	// Requests returns the log of the clients' requests, or nil if they are not logged.
 	Requests() *wire.Log
@@ -90,7 +90,8 @@ const (
 	// LogCalls logs each call of the Store, so that a fault can be aimed at a single call.
 	LogCalls Log = iota
 	// LogTraffic logs the requests that the Store sends over the network. If the backend has no
-	// network, or encrypts its traffic, LogTraffic is the same as LogCalls.
+	// network, LogTraffic is the same as LogCalls. So it is if the backend encrypts its traffic, except
+	// in a race.
 	LogTraffic
 	// LogOutline is like LogCalls, but the simulator leaves out values and replies, which saves time.
 	LogOutline
