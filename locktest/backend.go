@@ -50,7 +50,7 @@ func Backend(t *testing.T, address string, open func(ctx context.Context, addres
 	if open == nil {
 		t.Fatal("locktest: Backend: open is nil")
 	}
-	c := &config{backendName: storeName, ofStore: true}
+	c := &config{backendName: storeName, ofStore: true, failFast: true}
 	tested := reference.Connected(open)
 	c.backend = new(backend.Server(storeName, address))
 	if address == "" {
@@ -65,36 +65,37 @@ func Backend(t *testing.T, address string, open func(ctx context.Context, addres
 		t.Fatal("locktest: Backend has its own server, and takes neither On nor OnServer")
 	}
 	c.announce(t, "testing the contract")
-	if !t.Run("contract", func(t *testing.T) { testContract(t, address, open) }) {
+	if !t.Run("contract", func(t *testing.T) { c.testContract(t, address, open) }) {
 		return
 	}
-	testExpiry := leaveKey(t, address, open)
+	var testExpiry func(context.Context, *testing.T)
+	c.timed(t, func(ctx context.Context) { testExpiry = leaveKey(ctx, t, address, open) })
 	c.run(t, tested)
 	if !t.Failed() {
-		t.Run("expiry", testExpiry)
+		t.Run("expiry", func(t *testing.T) { c.timed(t, func(ctx context.Context) { testExpiry(ctx, t) }) })
 	}
 }
 
 // leaveKey creates a key, and returns a test that the key still exists. The cases of the contract are over too
 // soon to see a key expire, and the lock keeps writing its own.
-func leaveKey(t *testing.T, address string, open reference.Opener) (test func(*testing.T)) {
+func leaveKey(ctx context.Context, t *testing.T, address string, open reference.Opener) (test func(context.Context, *testing.T)) {
 	t.Helper()
 	key, created := "locktest/idle/"+rand.Text(), time.Now()
-	ctx, cancel := context.WithTimeout(t.Context(), reference.OpenTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reference.OpenTimeout)
 	defer cancel()
-	if _, err := openStore(t, open, address).CompareAndSwap(ctx, key, "", []byte("idle")); err != nil {
-		t.Fatalf("create a key: %v", err)
+	if _, err := openStore(ctx, t, open, address).CompareAndSwap(ctx, key, "", []byte("idle")); err != nil {
+		must(ctx, t, fmt.Errorf("create a key: %w", err))
 	}
-	return func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), reference.OpenTimeout)
+	return func(ctx context.Context, t *testing.T) {
+		ctx, cancel := context.WithTimeout(ctx, reference.OpenTimeout)
 		defer cancel()
-		_, err := openStore(t, open, address).Get(ctx, key) // the server may have closed an idle connection
+		_, err := openStore(ctx, t, open, address).Get(ctx, key) // the server may have closed an idle connection
 		switch age := time.Since(created).Round(time.Second); {
 		case errors.Is(err, lock.ErrNotFound):
 			t.Error("\n" + wrapLines(fmt.Sprintf("a key that nobody deleted was gone after %v\n"+
 				`The contract (lock/store.go) says: "Only Delete may remove a key, so the store must not expire or evict any."`, age)))
 		case err != nil:
-			t.Errorf("get: %v", err)
+			must(ctx, t, fmt.Errorf("get: %w", err))
 		default:
 			t.Logf("an idle key was kept for %v; a later expiry was not tested", age)
 		}
@@ -110,24 +111,29 @@ const storeName = "store"
 
 // testContract runs the cases of package backendtest on two connections. It stops at the first case that fails,
 // because later failures are usually its consequences.
-func testContract(t *testing.T, address string, open reference.Opener) {
+func (c *config) testContract(t *testing.T, address string, open reference.Opener) {
 	t.Helper()
-	stores := [2]lock.Store{openStore(t, open, address), openStore(t, open, address)}
+	var stores [2]lock.Store
+	c.timed(t, func(ctx context.Context) {
+		stores = [2]lock.Store{openStore(ctx, t, open, address), openStore(ctx, t, open, address)}
+	})
 	extended := backendtest.ExtendedCases(address, func(ctx context.Context, address string) (lock.Store, func(), error) {
 		store, err := open(ctx, address)
 		return store, func() { reference.CloseStore(store) }, err
 	})
-	for _, c := range append(backendtest.Cases(), extended...) {
-		passed := t.Run(c.Name, func(t *testing.T) {
-			if why := c.Skip(stores[0]); why != "" {
+	for _, test := range append(backendtest.Cases(), extended...) {
+		passed := t.Run(test.Name, func(t *testing.T) {
+			if why := test.Skip(stores[0]); why != "" {
 				t.Skip(why)
 			}
-			if c.Waits >= longWait {
-				printProgress(t, fmt.Sprintf("about %v", c.Waits))
+			if test.Waits >= longWait {
+				printProgress(t, fmt.Sprintf("about %v", test.Waits))
 			}
-			if err := c.Run(t.Context(), stores[0], backendtest.Options{Other: stores[1]}); err != nil {
-				t.Error("\n" + wrapLines(err.Error()))
-			}
+			c.timed(t, func(ctx context.Context) {
+				if err := test.Run(ctx, stores[0], backendtest.Options{Other: stores[1]}); err != nil {
+					must(ctx, t, errors.New("\n"+wrapLines(err.Error())))
+				}
+			})
 		})
 		if !passed {
 			return
@@ -148,13 +154,13 @@ func wrapLines(text string) string {
 }
 
 // openStore opens a store, which is closed at the end of t.
-func openStore(t *testing.T, open reference.Opener, address string) lock.Store {
+func openStore(ctx context.Context, t *testing.T, open reference.Opener, address string) lock.Store {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), reference.OpenTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reference.OpenTimeout)
 	defer cancel()
 	store, err := open(ctx, address)
 	if err != nil {
-		t.Fatalf("open the store: %v", err)
+		must(ctx, t, fmt.Errorf("open the store: %w", err))
 	}
 	t.Cleanup(func() { reference.CloseStore(store) })
 	return store

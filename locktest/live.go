@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -24,7 +26,7 @@ const (
 )
 
 // runLive runs a subtest on a real server.
-func (c *config) runLive(t *testing.T, subject subjects.Subject, faults string) {
+func (c *config) runLive(ctx context.Context, t *testing.T, subject subjects.Subject, faults string) {
 	t.Helper()
 	kinds, omitted, err := world.LiveKinds(faults, *c.backend, subject)
 	if err != nil {
@@ -44,17 +46,17 @@ func (c *config) runLive(t *testing.T, subject subjects.Subject, faults string) 
 	if needsLongHolds {
 		base.Workload.HoldMax = 4 * base.TTL
 	}
-	c.runLiveSeeds(t, subject, base)
+	c.runLiveSeeds(ctx, t, subject, base)
 }
 
 // runLiveSeeds runs one seed after another, until one does not pass.
-func (c *config) runLiveSeeds(t *testing.T, subject subjects.Subject, base scenario.Scenario) {
+func (c *config) runLiveSeeds(ctx context.Context, t *testing.T, subject subjects.Subject, base scenario.Scenario) {
 	t.Helper()
 	first, count, budget := c.seedRange(1)
 	start := time.Now()
 	unfired := base.Plan
 	for n, more := 0, true; more; n++ {
-		r := c.runLiveSeed(t, subject, base, first+uint64(n))
+		r := c.runLiveSeed(ctx, t, subject, base, first+uint64(n))
 		section := report.Section{Summary: search.Summarize(r)}
 		misses := slices.DeleteFunc(r.Misses, func(m executor.Miss) bool { return !slices.Contains(unfired, m.Fault) })
 		unfired = nil
@@ -62,17 +64,22 @@ func (c *config) runLiveSeeds(t *testing.T, subject subjects.Subject, base scena
 			unfired = append(unfired, m.Fault)
 		}
 		more = n+1 < count || count == 0 && time.Since(start) < budget
-		if !more {
+		if !more && !r.Interrupted {
 			section.Misses = misses // until now, a later seed could have fired them
 		}
-		if !conclude(t, section) {
+		var told []finding.Finding
+		if f, ok := finding.OfRun(r); ok && f.Fails() && !testing.Verbose() { // with -v, the report appears at once
+			tell(t, f)
+			told = append(told, f)
+		}
+		if !conclude(t, section, told...) || ctx.Err() != nil {
 			return
 		}
 	}
 }
 
 // runLiveSeed runs one seed.
-func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenario.Scenario, seed uint64) *executor.Result {
+func (c *config) runLiveSeed(ctx context.Context, t *testing.T, subject subjects.Subject, base scenario.Scenario, seed uint64) *executor.Result {
 	t.Helper()
 	drawn := base
 	drawn.Seed = seed
@@ -83,9 +90,9 @@ func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenar
 		}
 	}
 	c.announce(t, fmt.Sprintf("running seed %d, for about %s", seed, drawn.Length().Round(time.Second)))
-	r, err := random.Run(t.Context(), subject, drawn, *c.backend)
+	r, err := random.Run(ctx, subject, drawn, *c.backend)
 	if err != nil {
-		t.Fatalf("seed %d: %v", seed, err)
+		must(ctx, t, fmt.Errorf("seed %d: %w", seed, err))
 	}
 	return r
 }

@@ -18,6 +18,9 @@
 // determines each run. When a run violates one of the lock's promises, Run shrinks the run and
 // reports the property, the counterexample, its store operations and a command to reproduce it.
 //
+// A finding of the probes or of a real server is printed as soon as it is seen, even without -v. To stop
+// there, see [FailFast]. Shortly before the -timeout of go test, a test stops, reports what it has seen, and fails.
+//
 // A pass means that these probes and seeds found no violation; it is not a proof. A vacuous test, in
 // which nothing relevant happened, fails, and so does one that the checkers cannot decide.
 //
@@ -35,6 +38,7 @@ package locktest
 
 import (
 	"cmp"
+	"context"
 	"flag"
 	"fmt"
 	"runtime"
@@ -79,16 +83,24 @@ func Run(t *testing.T, spec subject.Spec, options ...Option) {
 // promises, and fails the test if the program does not answer.
 func RunProgram(t *testing.T, command []string, options ...Option) {
 	t.Helper()
-	if len(command) == 0 {
-		t.Fatal("locktest: RunProgram: the command is empty")
-	}
 	c := &config{backendName: scenario.BackendSim}
 	c.apply(t, options)
-	program, err := world.Command(t.Context(), *cmp.Or(c.backend, new(backend.Kind)), scenario.CommandPrefix+strings.Join(command, " "), command...)
-	if err != nil {
-		t.Fatal(err)
+	c.run(t, c.program(t, command))
+}
+
+// program starts an adapter to ask what it is, and returns it as a subject.
+func (c *config) program(t *testing.T, command []string) (program subjects.Subject) {
+	t.Helper()
+	if len(command) == 0 {
+		t.Fatal("locktest: the command is empty")
 	}
-	c.run(t, program)
+	c.timed(t, func(ctx context.Context) {
+		t.Helper()
+		var err error
+		program, err = world.Command(ctx, *cmp.Or(c.backend, new(backend.Kind)), scenario.CommandPrefix+strings.Join(command, " "), command...)
+		must(ctx, t, err)
+	})
+	return program
 }
 
 // run implements Run.
@@ -105,6 +117,7 @@ func (c *config) apply(t *testing.T, options []Option) {
 	for _, option := range options {
 		option(c)
 	}
+	c.failFast = c.failFast || testFlag[bool]("failfast")
 	switch {
 	case c.err != nil:
 		t.Fatal(c.err)
@@ -138,23 +151,45 @@ func (t needsServer) Skip(args ...any) {
 // run runs the subtests.
 func (c *config) run(t *testing.T, subject subjects.Subject) {
 	t.Helper()
-	for _, faults := range c.subtests(subject) {
-		passed := t.Run(faults, func(t *testing.T) {
-			switch {
-			case faults == probeSubtest:
-				c.probe(t, subject)
-			case *probeFlag != "":
-				t.Skip("-locktest.probe selects only probes")
-			case c.backend != nil:
-				c.runLive(t, subject, faults)
-			default:
-				c.simulate(t, subject, faults)
-			}
-		})
-		if !passed && c.ofStore {
+	subtests := c.subtests(subject)
+	c.planned = time.Duration(len(subtests)) * c.subtestLength(subject)
+	for _, faults := range subtests {
+		if !t.Run(faults, func(t *testing.T) { c.runSubtest(t, subject, faults) }) && c.failFast {
 			return
 		}
 	}
+}
+
+// runSubtest runs the subtest for one argument of Faults.
+func (c *config) runSubtest(t *testing.T, subject subjects.Subject, faults string) {
+	t.Helper()
+	switch {
+	case faults == probeSubtest && *seedFlag != 0:
+		t.Skip("-locktest.seed selects only a seed")
+	case faults != probeSubtest && *probeFlag != "":
+		t.Skip("-locktest.probe selects only probes")
+	}
+	c.timed(t, func(ctx context.Context) {
+		t.Helper()
+		switch {
+		case faults == probeSubtest:
+			c.probe(ctx, t, subject)
+		case c.backend != nil:
+			c.runLive(ctx, t, subject, faults)
+		default:
+			c.simulate(ctx, t, subject, faults)
+		}
+	})
+}
+
+// subtestLength returns about how long a subtest with random runs takes, or 0 if that depends on the host.
+func (c *config) subtestLength(subject subjects.Subject) time.Duration {
+	_, count, budget := c.seedRange(1)
+	if c.backend == nil {
+		return budget
+	}
+	s, _ := c.complete(c.base(subject), subject)
+	return budget + time.Duration(max(count, 1))*s.Length()
 }
 
 // base returns the scenario that the test's options start from.
@@ -238,18 +273,19 @@ func (c *config) newCampaign(subject subjects.Subject, faults string) (campaign 
 }
 
 // simulate runs a subtest in the simulator.
-func (c *config) simulate(t *testing.T, subject subjects.Subject, faults string) {
+func (c *config) simulate(ctx context.Context, t *testing.T, subject subjects.Subject, faults string) {
 	t.Helper()
 	campaign, err := c.newCampaign(subject, faults)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sum, err := campaign.Run(t.Context())
+	sum, err := campaign.Run(ctx)
+	must(ctx, t, err)
 	switch {
-	case err != nil:
-		t.Fatal(err)
 	case len(sum.Failures) > 0:
-		conclude(t, report.Section{Result: shrink(t, subject, sum.Failures[0])})
+		conclude(t, report.Section{Result: shrink(ctx, t, subject, sum.Failures[0])})
+	case sum.Interrupted: // a planned fault might yet have fired
+		conclude(t, report.Section{Summary: sum})
 	case *seedFlag != 0: // one seed need not cover all that many must
 		conclude(t, report.Section{Result: sum.Sample, Misses: sum.Misses})
 	default:

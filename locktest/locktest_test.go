@@ -35,6 +35,10 @@ func TestChild(t *testing.T) {
 		testHTTPStore(t, bug)
 		return
 	}
+	if test, ok := children[role]; ok {
+		test(t)
+		return
+	}
 	switch role {
 	default:
 		runLiveChild(t, role)
@@ -85,7 +89,11 @@ func TestChild(t *testing.T) {
 	}
 }
 
-func child(t *testing.T, role string, args ...string) string {
+// children has further roles of TestChild. The file whose tests need a role adds it.
+var children = map[string]func(*testing.T){}
+
+// childCommand returns the command that runs TestChild in a role.
+func childCommand(t *testing.T, role string, args ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -93,7 +101,13 @@ func child(t *testing.T, role string, args ...string) string {
 	}
 	cmd := exec.CommandContext(t.Context(), self, append([]string{"-test.run=^TestChild$"}, args...)...)
 	cmd.Env = append(os.Environ(), childVariable+"="+role)
-	out, err := cmd.CombinedOutput()
+	return cmd
+}
+
+// child returns the output of a child, which must fail.
+func child(t *testing.T, role string, args ...string) string {
+	t.Helper()
+	out, err := childCommand(t, role, args...).CombinedOutput()
 	if err == nil {
 		t.Fatalf("the child test passed:\n%s", out)
 	}

@@ -36,7 +36,12 @@ type config struct {
 	// planGiven is set by Plan.
 	planGiven bool
 
-	// ofStore is set by Backend. Its test prints its progress even without -v, and ends at its first failure.
+	// failFast is set by FailFast, by Backend, and by go test -failfast.
+	failFast bool
+	// planned is about how long the random runs take, as far as that is known in advance.
+	planned time.Duration
+
+	// ofStore is set by Backend. Its test prints its progress even without -v.
 	// It leaves shared mode to the random runs, because the scripts with readers test the lock more than the store.
 	ofStore bool
 
@@ -93,6 +98,10 @@ func Faults(lists ...string) Option { return func(c *config) { c.faults = lists 
 // that accepts just the failures that were seen. The baseline does not affect the subtests with
 // random faults.
 func Baseline(path string) Option { return func(c *config) { c.baseline = path } }
+
+// FailFast ends the test at its first failure: the probes stop once a violation is confirmed, and no further
+// subtest starts. go test -failfast has the same effect.
+func FailFast() Option { return func(c *config) { c.failFast = true } }
 
 // On runs the lock in real time on a backend, instead of in the simulator. That is the only way to
 // test an unmodified client library or a program.

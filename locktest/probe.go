@@ -1,15 +1,19 @@
 package locktest
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/limiter"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
 )
@@ -18,12 +22,17 @@ import (
 const probeSubtest = "probe"
 
 // probe runs the probes. It logs their report, with which it fails the test unless the verdict is ok.
-func (c *config) probe(t *testing.T, subject subjects.Subject) {
+func (c *config) probe(ctx context.Context, t *testing.T, subject subjects.Subject) {
 	t.Helper()
-	if *seedFlag != 0 {
-		t.Skip("-locktest.seed selects only a seed")
+	var told []finding.Finding
+	config := explore.Config{
+		FailFast: c.failFast,
+		Notify:   func(message string) { printProgress(t, "\n"+humanize.Wrap(message, logWidth)) },
+		Found: func(f finding.Finding) {
+			tell(t, f)
+			told = append(told, f)
+		},
 	}
-	config := explore.Config{Notify: func(message string) { t.Log(message) }, FailFast: c.ofStore}
 	if c.backend != nil {
 		config.Backends = []backend.Kind{*c.backend}
 	}
@@ -48,14 +57,12 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 		config.Progress = meter.Source()
 		defer logProgress(t, meter)()
 	}
-	sum, err := explore.Run(t.Context(), subject, base, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	sum, err := explore.Run(ctx, subject, base, config)
+	must(ctx, t, err)
 	sum.NoteStale(config)
-	conclude(t, report.Section{Probes: sum})
+	conclude(t, report.Section{Probes: sum}, told...)
 	for _, f := range sum.Findings {
-		if c.baseline != "" && f.Fails() {
+		if c.baseline != "" && f.Fails() && !sum.Interrupted { // a whole run may give the finding another ID
 			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, explore.BaselineLine(f.IDs()))
 		}
 	}
@@ -72,13 +79,17 @@ func (c *config) announce(t *testing.T, step string) {
 	}
 }
 
-// printProgress prints a line at once. Without -v, a line of the test's log would appear only after a failure.
-func printProgress(t *testing.T, line string) {
+// printProgress prints text at once. Without -v, the test's log would appear only after a failure, and only
+// when all subtests have ended. A text of several lines should begin with a line break.
+func printProgress(t *testing.T, text string) {
 	t.Helper()
-	if testing.Verbose() {
-		t.Log(line)
-	} else {
-		fmt.Fprintf(os.Stderr, "%s: %s\n", t.Name(), line)
+	switch {
+	case testing.Verbose():
+		t.Log(text)
+	case strings.HasPrefix(text, "\n"):
+		fmt.Fprintf(os.Stderr, "%s:%s\n", t.Name(), text)
+	default:
+		fmt.Fprintf(os.Stderr, "%s: %s\n", t.Name(), text)
 	}
 }
 

@@ -2,6 +2,7 @@ package locktest
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -18,9 +20,20 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
+// logWidth is the width of a text that fits 80 columns after go test has indented it.
+const logWidth = 72
+
+// tell prints a finding with its story at once.
+func tell(t *testing.T, f finding.Finding) {
+	t.Helper()
+	var text strings.Builder
+	_ = report.Tell(&text, report.TerminalOptions{Width: logWidth}, f) // a Builder does not fail
+	printProgress(t, "\n"+strings.TrimSuffix(text.String(), "\n"))
+}
+
 // conclude logs the report of a section, and reports whether its verdict is ok. If not, it writes the run folder
-// and fails the test.
-func conclude(t *testing.T, s report.Section) bool {
+// and fails the test. The stories of the findings that were told are not repeated.
+func conclude(t *testing.T, s report.Section, told ...finding.Finding) bool {
 	t.Helper()
 	s.Rerun = rerunOf(t)
 	ok := report.Worst(s) == verdict.OK
@@ -31,7 +44,7 @@ func conclude(t *testing.T, s report.Section) bool {
 	}
 	var text strings.Builder
 	// The command that repeats a probe prints its whole story, even for a limitation.
-	options := report.TerminalOptions{Verbose: *probeFlag != ""}
+	options := report.TerminalOptions{Verbose: *probeFlag != "", Width: logWidth, Told: told}
 	if err := errors.Join(err, s.Folder.Missing, report.Terminal(&text, options, s)); err != nil {
 		t.Logf("report: %v", err)
 	} else if !ok {
@@ -42,17 +55,17 @@ func conclude(t *testing.T, s report.Section) bool {
 }
 
 // shrink returns the smallest run that fails as r does. It first saves and shows r, because the
-// test may be interrupted or time out meanwhile, and its log would then be lost.
-func shrink(t *testing.T, subject subjects.Subject, r *executor.Result) *executor.Result {
+// test may be interrupted meanwhile, and its log would then be lost.
+func shrink(ctx context.Context, t *testing.T, subject subjects.Subject, r *executor.Result) *executor.Result {
 	t.Helper()
 	if r.Stuck != "" {
 		t.Logf("the simulation got stuck:\n%s", r.Stuck)
 		return r
 	}
-	s := report.Section{Result: random.Explain(t.Context(), subject, r), Rerun: rerunOf(t)}
+	s := report.Section{Result: random.Explain(ctx, subject, r), Rerun: rerunOf(t)}
 	s.Folder, _ = report.WriteFolder(filepath.Join(t.ArtifactDir(), "run-unshrunk"), s) // conclude reports such errors
 	printProgress(t, report.BeforeShrinking(report.TerminalOptions{}, s))
-	small, err := search.Shrink(t.Context(), subject, s.Result)
+	small, err := search.Shrink(ctx, subject, s.Result)
 	if err != nil {
 		t.Log("shrinking ran out of time; this is the smallest failing run so far")
 	}
