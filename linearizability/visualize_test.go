@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -67,6 +68,50 @@ func TestVisualizeOpensAtTheConflict(t *testing.T) {
 	// Porcupine must have drawn the page, and armed its link, before the link is followed.
 	if !regexp.MustCompile(`(?s)id="jump-link".*render\(data\).*'#jump-link'\)\.dispatchEvent.*</body>`).MatchString(page.String()) {
 		t.Error("the page does not follow its link to the first error")
+	}
+}
+
+func TestVisualizeDrawsNoOperationOverAnother(t *testing.T) {
+	pages := map[string]string{}
+	draw := func(name string, p history.Params, h history.Events) {
+		var page strings.Builder
+		if Visualize(&page, p, h, "a") == nil { // TestVisualizeTestdata checks the errors
+			pages[name] = page.String()
+		}
+	}
+	for name, file := range testdataFiles(t, "bad") {
+		p, h := readTestdata(t, file)
+		draw(name, p, h)
+	}
+	const instant = "acquire c0 1-2; acquire c1 3-4; release c1 4-5; release c0 6-7"
+	p, h := historytest.Parse(instant)
+	draw(instant, p, h)
+	if !strings.Contains(pages[instant], "'c0 c1 c1'") {
+		t.Error("want two rows for c1, whose hold ends as it begins")
+	}
+	for name, page := range pages {
+		var data struct {
+			Partitions []struct {
+				History []struct {
+					Row         int `json:"ClientId"`
+					Start, End  int
+					Description string
+				}
+			}
+		}
+		_, text, _ := strings.Cut(page, "const data = ")
+		text, _, _ = strings.Cut(text, "\n")
+		if err := json.Unmarshal([]byte(text), &data); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		ops := data.Partitions[0].History
+		for i, a := range ops {
+			for _, b := range ops[:i] {
+				if a.Row == b.Row && a.Start <= b.End && b.Start <= a.End {
+					t.Errorf("%s: %q covers %q", name, a.Description, b.Description)
+				}
+			}
+		}
 	}
 }
 

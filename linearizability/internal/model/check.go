@@ -8,7 +8,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -327,6 +329,7 @@ func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration)
 		ops[i].Call = min(ops[i].Call, int64(end)+1)
 		ops[i].Return = min(ops[i].Return, int64(end)+1)
 	}
+	labels := assignRows(ops)
 	spec.DescribeOperation = func(input, _ any) string { return input.(step).String() }
 	// Porcupine draws the orders that it has tried, so the check must be run again on the selected
 	// holds.
@@ -337,9 +340,44 @@ func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration)
 		return err
 	}
 	const bodyEnd = "</body>" // porcupine escapes any in its data
-	_, err := io.WriteString(w, strings.Replace(page.String(), bodyEnd, jumpToConflict+bodyEnd, 1))
+	_, err := io.WriteString(w, strings.Replace(page.String(), bodyEnd, fmt.Sprintf(labelRows, strings.Join(labels, " "))+jumpToConflict+bodyEnd, 1))
 	return err
 }
+
+// assignRows puts each operation in a row of porcupine's page, and returns the name of each row's client.
+//
+// Porcupine assumes that a client does one thing at a time, and draws the operations of one row over each
+// other. But a hold may end at the instant of its acquire, and a client may have several holds at once. So a
+// client gets as many rows as it needs, and its acquires get the first.
+func assignRows(ops []porcupine.Operation) (labels []string) {
+	byClient := map[int][]*porcupine.Operation{}
+	for _, acquiresOnly := range []bool{true, false} {
+		for i := range ops {
+			if op := &ops[i]; (op.Input.(step).verb == acquires) == acquiresOnly {
+				byClient[op.ClientId] = append(byClient[op.ClientId], op)
+			}
+		}
+	}
+	for _, client := range slices.Sorted(maps.Keys(byClient)) {
+		for waiting := byClient[client]; len(waiting) > 0; {
+			var row, rest []*porcupine.Operation
+			for _, op := range waiting {
+				overlaps := func(other *porcupine.Operation) bool { return op.Call <= other.Return && other.Call <= op.Return }
+				if slices.ContainsFunc(row, overlaps) {
+					rest = append(rest, op)
+					continue
+				}
+				op.ClientId = len(labels)
+				row = append(row, op)
+			}
+			labels, waiting = append(labels, fmt.Sprint("c", client)), rest
+		}
+	}
+	return labels
+}
+
+// labelRows replaces the numbers of the rows on porcupine's page by the given words.
+const labelRows = `<script>document.querySelectorAll('#canvas .bg ~ text').forEach((t, i) => { t.textContent = '%s'.split(' ')[i] })</script>`
 
 // jumpToConflict follows the link "jump to first error" of porcupine's page, which would otherwise open
 // several screens to the left of the conflict. The link does nothing if there is no conflict.
