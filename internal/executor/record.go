@@ -37,6 +37,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	r := &Result{
 		Scenario:      d.scenario,
 		SubjectDigest: d.subject.Digest,
+		Library:       d.subject.Library(),
 		Model:         d.subject.Model,
 		Server:        d.Server(),
 		TraceHash:     facts.TraceHash,

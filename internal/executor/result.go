@@ -28,6 +28,8 @@ type Result struct {
 	RecordedBy string
 	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
 	SubjectDigest string
+	// Library is the name and version that the subject gives itself, if it is a program or a linked library.
+	Library string
 	// Model names the library that the subject is a model of, if it is one; see subjects.Subject.Model.
 	Model string
 	// Server is the name and version of the server.

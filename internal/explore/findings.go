@@ -276,10 +276,7 @@ func (g *group) spoils(x *entry) bool {
 
 // summarize returns the summary of the run. It must be called only once.
 func (e *engine) summarize() *Summary {
-	s := &Summary{Scenario: e.scenario, Library: e.subject.Name, Interrupted: e.interrupted}
-	if e.subject.Source == e.subject.Name {
-		s.Library = cmp.Or(e.subject.Summary, e.subject.Name) // a program describes itself
-	}
+	s := &Summary{Scenario: e.scenario, Library: cmp.Or(e.subject.Library(), e.subject.Name), Interrupted: e.interrupted}
 	unrun := 0
 	for _, x := range e.selected() {
 		switch r := x.Result(); {

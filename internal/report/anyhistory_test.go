@@ -23,7 +23,10 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-func TestMain(m *testing.M) { slow.Main(m) }
+func TestMain(m *testing.M) {
+	origin = func() (string, string) { return "v0.1.0", "2027-01-02" }
+	slow.Main(m)
+}
 
 // FuzzAnyHistory checks that the rules and the reports assume nothing about a history that the
 // checker does not validate. The histories are valid, but no workload would record them.
@@ -60,6 +63,11 @@ func checkAndReport(ctx context.Context, text string) (err error) {
 	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	_ = linearizability.Visualize(io.Discard, r.Params, r.History, "a") // fails if there is no hold
 	s := Section{Result: r}
+	if len(s.view().sampleFindings()) > 0 {
+		if err := writeMarkdown(io.Discard, s); err != nil {
+			return err
+		}
+	}
 	return errors.Join(
 		Terminal(io.Discard, TerminalOptions{}, s),
 		Terminal(io.Discard, TerminalOptions{Verbose: true}, s),

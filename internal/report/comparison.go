@@ -263,7 +263,7 @@ func Comparison(w io.Writer, o TerminalOptions, folder Folder, sections ...Secti
 		if len(v.Findings) > 0 && !told[v.Findings[0].Title] {
 			told[v.Findings[0].Title] = true
 			t.headline(v)
-			t.finding(&v.Findings[0], true)
+			t.finding(&v.Findings[0], true, false)
 		}
 	}
 	c := newComparison(sections)

@@ -8,15 +8,19 @@
 // # Guarantees
 //
 // A report only presents verdicts; it checks nothing. The same result renders to the same
-// bytes on every machine. A page is a single self-contained file that is readable without
+// bytes on every machine, except that a page and a Markdown file name the date and the version of
+// Lockproof. The page of one run and its Markdown file are made to be sent: they refer to no other
+// file, and the paths of this machine are taken out of them.
+//
+// A page is a single self-contained file that is readable without
 // JavaScript, in print, and in light and dark mode. Text from a history, a server or a
 // scenario is untrusted: it is escaped in HTML and XML, and control characters never
 // reach a terminal. Any history can be drawn, even a malformed one. For a long history
 // only the events around the violation are drawn, and the page says so.
 //
 // A run folder is created atomically and never replaces another run. If the disk is full,
-// it has the files that fit, in this order: scenario, history, verdict, page. No file is
-// ever partial. The files are synced but the directory is not, so a folder may be lost if
+// it has the files that fit, in this order: scenario, history, verdict, race file, Markdown, page.
+// No file is ever partial. The files are synced but the directory is not, so a folder may be lost if
 // the host crashes.
 //
 // # JSON
@@ -40,7 +44,9 @@
 //	              symptom (verdict.Symptom), clients[];
 //	              subjects[]: that of c0, c1 and so on, if there are two;
 //	              run: the seed or probe of the story; it was seen in shown of runs;
-//	              probes[]: all that showed it; earlier[]: probes that it may need
+//	              probes[]: all that showed it; earlier[]: probes that it may need;
+//	              race: the text of its race file, or no_race: why it has none;
+//	              markdown: the path of the file to send to a maintainer
 //
 // Random runs add:
 //

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
@@ -50,7 +51,7 @@ func WriteFolder(dir string, s Section) (Folder, error) {
 
 // FindFolder describes the record in an existing run folder.
 func FindFolder(dir string) Folder {
-	names := []string{ScenarioFile, HistoryFile, VerdictFile, VisualizationFile}
+	names := []string{ScenarioFile, HistoryFile, VerdictFile, VisualizationFile, RaceFile, MarkdownFile}
 	return Folder{Dir: dir, Files: slices.DeleteFunc(names, func(name string) bool { return !exists(filepath.Join(dir, name)) })}
 }
 
@@ -62,6 +63,12 @@ func (s *Section) fill(temp string) error {
 			return err
 		}
 	}
+	if findings := v.sampleFindings(); len(findings) > 0 {
+		if race := findings[0].raceText(); race != "" {
+			f.add(temp, RaceFile, func(w io.Writer) error { return writeText(w, race) })
+		}
+		f.add(temp, MarkdownFile, func(w io.Writer) error { return writeMarkdown(w, *s) })
+	}
 	if s.Row != nil {
 		f.addSamples(temp, s.Row)
 	}
@@ -69,7 +76,7 @@ func (s *Section) fill(temp string) error {
 		if e.Folder == "" || e.Folder == "." {
 			continue
 		}
-		if err := f.fillSubfolder(temp, e.Folder, &Section{Result: e.Run, Rerun: s.Rerun}); err != nil {
+		if err := f.fillSubfolder(temp, e.Folder, &Section{Result: e.Run, Rerun: s.Rerun, excerpt: &excerpt{e, v}}); err != nil {
 			return err
 		}
 	}
@@ -124,9 +131,12 @@ func (f *Folder) record(temp string, v *view) error {
 		f.add(temp, RequestsFile, func(w io.Writer) error { return writeRequests(w, r) })
 	}
 	lock, wanted := v.lockToVisualize()
-	visualize := func(w io.Writer) error { return linearizability.Visualize(w, r.Params, r.History, lock) }
-	if wanted && writeFile(temp, VisualizationFile, visualize) == nil { // not every history can be visualized
-		f.Files = append(f.Files, VisualizationFile)
+	var drawing strings.Builder
+	if !wanted || linearizability.Visualize(&drawing, r.Params, r.History, lock) != nil {
+		return nil //nolint:nilerr // not every history can be visualized
+	}
+	if writeFile(temp, VisualizationFile, func(w io.Writer) error { return writeText(w, drawing.String()) }) == nil {
+		f.Files, f.drawing = append(f.Files, VisualizationFile), drawing.String()
 	}
 	return nil
 }

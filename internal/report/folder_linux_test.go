@@ -70,7 +70,8 @@ func TestFolderOnFullDisk(t *testing.T) {
 			t.Fatalf("%s has %d bytes and %s %d", c.fits, size(c.fits), c.fails, size(c.fails))
 		}
 		dir := filepath.Join(t.TempDir(), "run")
-		lift := limitFiles(t, (size(c.fits)+size(c.fails))/2)
+		// A page does without a visualization that did not fit, but never without its style.
+		lift := limitFiles(t, (size(c.fits)+min(size(c.fails), uint64(len(pageCSS))))/2)
 		f, err := WriteFolder(dir, Section{Result: r})
 		lift()
 		if err != nil || f.Missing == nil || !strings.Contains(f.Missing.Error(), c.fails+": file too large") || !strings.Contains(f.Missing.Error(), dir) {

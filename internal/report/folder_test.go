@@ -42,8 +42,8 @@ func TestFolderRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	drawn := exists(filepath.Join(dir, VisualizationFile))
-	if linked := strings.Contains(string(page), `href="`+VisualizationFile+`"`); linked != drawn {
-		t.Errorf("linked %v, drawn: %v", linked, drawn)
+	if included := strings.Contains(string(page), `<details class="drawing"`); included != drawn {
+		t.Errorf("included %v, drawn: %v", included, drawn)
 	}
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), ".lockproof-*"))
 	if len(left) > 0 {

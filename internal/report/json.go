@@ -45,6 +45,9 @@ type jsonFinding struct {
 	Earlier     []string        `json:"earlier,omitempty"`
 	Story       []string        `json:"story"`
 	Replay      string          `json:"replay,omitempty"`
+	Race        string          `json:"race,omitempty"`
+	NoRace      string          `json:"no_race,omitempty"`
+	Markdown    string          `json:"markdown,omitempty"`
 }
 
 // JSON writes one indented object followed by a newline. errs are errors that belong to no section.
@@ -77,6 +80,7 @@ func (v *view) json() jsonResult {
 			ID: e.ID, Also: e.Also, Title: e.Title, Grade: e.Grade, Accepted: e.Accepted, Unconfirmed: e.Unconfirmed, Advice: e.Advice,
 			Symptom: cleanSymptoms(e.Symptom)[0], Clients: e.Clients(), Run: runName(e.Run), Shown: e.Shown, Runs: e.Runs,
 			Earlier: e.Earlier, Story: t.lines, Replay: e.Replay, Subjects: subjectsByClient(e.Run.Scenario),
+			Race: e.shownRace(), NoRace: when(e.WhyNoRace() != "", clean(e.NoRace)), Markdown: e.Markdown,
 		}
 		for _, p := range e.Probes {
 			f.Probes = append(f.Probes, p.Scenario.Probe.Name())

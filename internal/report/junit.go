@@ -80,7 +80,7 @@ func (v *view) junit() junitSuite {
 			c.status, c.message = verdict.NotApplicable, e.Label()+": "+e.Title
 		}
 		t := newTerminal(TerminalOptions{})
-		t.finding(&e, true)
+		t.finding(&e, true, true)
 		s.add(class, c, t.String())
 	}
 	for _, c := range v.Checks {

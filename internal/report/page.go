@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/report/story"
 )
 
@@ -34,14 +35,15 @@ const (
 // page is the data of the template.
 type page struct {
 	*view
-	Cards         []card
-	Corrected     *page
-	Details       []table
-	Map           *probeMap
-	Scenario      string
-	Visualization bool
-	CSS           template.CSS
-	JS            template.JS
+	Cards     []card
+	Corrected *page
+	Details   []table
+	Map       *probeMap
+	Scenario  string
+	// Drawing is porcupine's page. It is a part of this one, so that nothing is missing if this one is sent alone.
+	Drawing string
+	CSS     template.CSS
+	JS      template.JS
 }
 
 // A card shows a finding, or else a run that has none.
@@ -51,29 +53,43 @@ type card struct {
 	Remarks   []string
 	Timelines []*timeline
 	Diagram   *diagram
+	// Alone is set on the page of one run, which refers to no other file, and has a Recipe. On the page of a lock's
+	// probes, a card has Race, and links to the finding's folder.
+	Alone  bool
+	Recipe *recipe
+	Race   string
 }
 
 // HTML writes a section as a single self-contained page. It writes nothing if the template fails.
-func HTML(w io.Writer, s Section) error { return renderPage(w, "run", newPage(s)) }
+// The page of a section with a sample can be sent alone: it has no links to other files, and no local paths.
+func HTML(w io.Writer, s Section) error {
+	if s.Sample() == nil {
+		return renderPage(w, "run", newPage(s))
+	}
+	var page strings.Builder
+	if err := renderPage(&page, "run", newPage(s)); err != nil {
+		return err
+	}
+	return writeText(w, pageWithoutLocalPaths(page.String()))
+}
 
 func newPage(s Section) *page {
 	v := s.view()
-	p := &page{view: v, Details: v.tables(true), Map: newProbeMap(v), Visualization: s.Folder.path(VisualizationFile) != "", CSS: pageCSS, JS: pageJS}
+	v.Title, v.Subject = clean(v.Title), clean(v.Subject)
+	p := &page{view: v, Details: append(v.tables(true), v.facts()), Map: newProbeMap(v), Drawing: s.Folder.drawing, CSS: pageCSS, JS: pageJS}
 	for i := range v.Findings {
-		p.addCard(&v.Findings[i])
+		p.addCard(s, &v.Findings[i])
 	}
 	if v.Sample != nil && len(v.Findings) == 0 {
-		p.addCard(&entry{Finding: v.passed, Replay: v.Replay})
+		p.addCard(s, &entry{Finding: v.passed})
 	}
 	if r := v.Sample; r != nil && r.Scenario.Subject != "" {
-		text, _ := r.Scenario.Encode() // the page can do without it
-		p.Scenario = string(text)
+		text := scenarioText(sendableScenario(r.Scenario))
+		inRecipe := slices.ContainsFunc(p.Cards, func(c card) bool { return c.Recipe != nil && c.Recipe.Text == text })
+		p.Scenario = when(!inRecipe, text)
 	}
 	if c := s.corrected(); c != nil {
 		p.Corrected = newPage(*c)
-		for _, card := range p.Corrected.Cards {
-			card.Folder = correctedFolder // its links are followed from this page
-		}
 	}
 	return p
 }
@@ -101,8 +117,13 @@ func tone(label any) string {
 	}[fmt.Sprint(label)]
 }
 
-func (p *page) addCard(e *entry) {
+func (p *page) addCard(s Section, e *entry) {
 	c := card{entry: e, Open: p.features(e), Remarks: e.remarks()}
+	if p.Sample != nil {
+		c.Alone, c.Recipe = true, s.recipe(e)
+	} else {
+		c.Race, e.Replay = e.shownRace(), redact.String(e.Replay)
+	}
 	lines, events := diagramLines, fewEvents
 	if e.Run == p.Sample {
 		events = manyEvents

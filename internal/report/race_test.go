@@ -71,7 +71,7 @@ func TestRacePageShowsTheCorrection(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !inOrder(string(page), `<header class="violation">`, `our model of natslock`, `two holders`,
-		`<header class="ok">`, `with our correction`, `conflict`, `locksim replay \S*corrected`) {
+		`<header class="ok">`, `with our correction`, `conflict`, `natslock-corrected`) {
 		t.Errorf("the page lacks the race or its correction:\n%s", page)
 	}
 	if r, err := ReadFolder(filepath.Join(dir, correctedFolder)); err != nil || r.Model != race.Correction.Subject.Model {

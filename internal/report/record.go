@@ -32,6 +32,8 @@ const (
 	JUnitFile         = "junit.xml"
 	ReportFile        = "report.html"
 	VisualizationFile = "porcupine.html"
+	RaceFile          = "finding.race"
+	MarkdownFile      = "finding.md"
 )
 
 // verdictSchema identifies the format of a verdict file.

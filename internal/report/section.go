@@ -40,6 +40,25 @@ type Section struct {
 	Row *Row
 	// corrects is set if Result is the run of a race's corrected protocol.
 	corrects *races.Result
+	// excerpt is set if the section is the folder of one finding of a lock's probes.
+	excerpt *excerpt
+}
+
+// An excerpt is a finding, and the view of the probes that found it.
+type excerpt struct {
+	entry
+	of *view
+}
+
+// view returns the view of the finding alone. Whoever it is sent to does not have the user's baseline.
+func (x *excerpt) view() *view {
+	v, e := probeView(x.Run), x.entry
+	e.Accepted = false
+	v.Findings, v.Title, v.Server, v.library = []entry{e}, x.of.Title, cmp.Or(v.Server, x.of.Server), x.of.library
+	if v.Verdict == verdict.Violation && e.Unconfirmed {
+		v.Verdict = verdict.Unknown
+	}
+	return v
 }
 
 // NotRun describes a section that could not be run or was interrupted before it had a result.
@@ -57,6 +76,8 @@ type Folder struct {
 	Files []string
 	// Missing reports which files could not be written and why, or is nil.
 	Missing error
+	// drawing is the content of VisualizationFile, if this process has written that.
+	drawing string
 }
 
 // path returns the path of a file, or "" if the folder lacks it.
@@ -93,9 +114,12 @@ func (s Section) undecidedProbe() *executor.Result {
 	return nil
 }
 
-func (s Section) view() *view {
+// ownView returns the view of what was run, without what the section adds to it.
+func (s Section) ownView() *view {
 	v := &view{Outcome: "nothing was run"}
 	switch {
+	case s.excerpt != nil:
+		v = s.excerpt.view()
 	case s.NotRun != nil:
 		v = s.NotRun.view()
 	case s.Race != nil:
@@ -104,6 +128,7 @@ func (s Section) view() *view {
 		v = correctedView(s.corrects)
 	case s.Probes != nil:
 		v = probesView(s.Probes)
+		v.library = s.Probes.Library
 		if r, record := s.undecidedProbe(), s.Folder.path(undecidedFolder, HistoryFile); r != nil && record != "" {
 			note := "the undecided probe " + r.Scenario.Probe.Name() + " is recorded in " + filepath.Dir(record)
 			v.Notes = append(slices.Clone(v.Notes), note)
@@ -118,6 +143,16 @@ func (s Section) view() *view {
 	case s.Result != nil:
 		v = runView(s.Result)
 	}
+	return v
+}
+
+func (s Section) view() *view {
+	if r := s.Sample(); r != nil {
+		learnSecrets(r.Scenario)
+	} else if s.Probes != nil {
+		learnSecrets(s.Probes.Scenario)
+	}
+	v := s.ownView()
 	v.Warnings = slices.Concat(v.Warnings, s.Warnings)
 	for _, m := range s.Misses {
 		v.Warnings = append(v.Warnings, `The fault "`+m.Fault.String()+`" never fired: `+m.Instead+".")
@@ -138,6 +173,7 @@ func (s Section) view() *view {
 	v.Warnings, v.Notes, v.NotTested = cleanAll(v.Warnings), cleanAll(v.Notes), cleanAll(slices.Concat(v.NotTested, s.NotTested))
 	if v.Sample != nil {
 		v.Replay, v.passed.Run = s.replay(v.Sample, "."), v.Sample
+		v.library = cmp.Or(v.library, v.Sample.Library)
 	}
 	for i := range v.Findings {
 		s.locate(&v.Findings[i], i+1)
@@ -168,7 +204,14 @@ func (s Section) locate(e *entry, number int) {
 		e.Folder = "."
 	}
 	e.Replay = s.replay(e.Run, e.Folder)
-	if e.Folder != "" && e.Symptom.Property == verdict.MutualExclusion {
+	if e.raceText() != "" && s.Rerun == nil {
+		e.Replay = replayRaceLine(cmp.Or(s.Folder.path(e.Folder, RaceFile), RaceFile), e.Run.Scenario)
+	}
+	if e.Folder == "" {
+		return
+	}
+	e.Markdown = s.Folder.path(e.Folder, MarkdownFile)
+	if e.Symptom.Property == verdict.MutualExclusion {
 		e.Visualization = s.Folder.path(e.Folder, VisualizationFile)
 	}
 }

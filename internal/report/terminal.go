@@ -52,7 +52,8 @@ func Terminal(w io.Writer, o TerminalOptions, sections ...Section) error {
 // Tell writes one finding with its story, as soon as it is known.
 func Tell(w io.Writer, o TerminalOptions, f finding.Finding) error {
 	t := newTerminal(o)
-	t.finding(&entry{Finding: f}, true)
+	learnSecrets(f.Run.Scenario)
+	t.finding(&entry{Finding: f}, true, false) // the summary has the race file
 	return writeText(w, t.String()+"\n\n")
 }
 
@@ -117,7 +118,10 @@ func (t *terminal) view(v *view) {
 	t.headline(v)
 	for i := range v.Findings {
 		e := &v.Findings[i]
-		t.finding(e, t.Verbose || v.features(e) && !t.storyWritten(e.Finding))
+		featured, told := v.features(e), t.storyWritten(e.Finding)
+		// Whoever replays a race file has it already.
+		withRace := (t.Verbose || featured || told) && playedRace(e.Run) == ""
+		t.finding(e, t.Verbose || featured && !told, withRace)
 	}
 	if len(v.Findings) == 0 && v.probing != nil && v.Sample != nil {
 		t.story(v.passed)
@@ -146,7 +150,7 @@ func (v *view) features(e *entry) bool {
 	return e.Grade != verdict.GradeLimitation && !e.Accepted && e.Number <= maxStories
 }
 
-func (t *terminal) finding(e *entry, withStory bool) {
+func (t *terminal) finding(e *entry, withStory, withRace bool) {
 	number := cmp.Or(when(e.Number > 0, fmt.Sprintf("%d. ", e.Number)), "Found: ")
 	t.hanging(number, len(number), e.Title+when(!e.Fails(), " ("+e.Label()+")"), "bold")
 	if withStory {
@@ -157,17 +161,29 @@ func (t *terminal) finding(e *entry, withStory bool) {
 		t.unwrapped(indent+"id ", e.ID)
 		t.unwrapped(indent+"porcupine: ", e.Visualization)
 	}
+	t.unwrapped(indent+"to send: ", e.Markdown)
+	if withRace {
+		t.race(e)
+	}
+	t.wrapped(indent, e.WhyNoRace())
 	t.unwrapped(indent+e.ReplayLabel()+": ", e.Replay)
 	t.blank()
 }
 
 // story writes the lines of a finding's story, and returns that.
 func (t *terminal) story(f finding.Finding) story.Story {
-	limit, rows, names := shortStory, 3, 0
+	limit, rows := shortStory, 3
 	if t.Verbose {
 		limit, rows = longStory, 6
 	}
 	s := story.Of(f, limit)
+	t.storyLines(s, rows)
+	return s
+}
+
+// storyLines writes each line of a story in about the given number of rows.
+func (t *terminal) storyLines(s story.Story, rows int) {
+	names := 0
 	for _, l := range s.Lines {
 		names = max(names, len(l.Who()))
 	}
@@ -177,7 +193,6 @@ func (t *terminal) story(f finding.Finding) story.Story {
 	if s.Omitted > 0 {
 		t.line(indent + "(" + humanize.Counted(s.Omitted, "line") + " omitted; see the report)")
 	}
-	return s
 }
 
 // storyLine writes a line in about the given number of rows, with its notes at the right.

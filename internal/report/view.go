@@ -29,6 +29,8 @@ type view struct {
 	// Sample is the run that stands for the section, or nil. Replay is the command that repeats it.
 	Sample *executor.Result
 	Replay string
+	// library is the name and version that the subject gives itself, if it does.
+	library string
 	// passed stands in for a finding if Sample is shown without one.
 	passed finding.Finding
 	// Probes are the probes of a section that has many.
@@ -100,8 +102,8 @@ type entry struct {
 	finding.Finding
 	Number int
 	// Replay is the command that repeats it, and Folder its run folder relative to that of the section.
-	// Visualization is the path of porcupine's. Each may be empty.
-	Replay, Folder, Visualization string
+	// Visualization is the path of porcupine's, and Markdown that of the file to send. Each may be empty.
+	Replay, Folder, Visualization, Markdown string
 	// unsent names a request that the fault prevented.
 	unsent string
 }
@@ -126,7 +128,7 @@ func (e *entry) Label() string {
 
 // remarks returns the sentences that follow the story.
 func (e *entry) remarks() []string {
-	all := []string{whoRunsWhat(e.Run.Scenario), e.unsent, e.grounds(), when(e.Run.Params.FastForward, timeSkipped)}
+	all := []string{clean(whoRunsWhat(e.Run.Scenario)), e.unsent, e.grounds(), when(e.Run.Params.FastForward, timeSkipped)}
 	if len(e.Accompanying) > 0 {
 		all = append(all, "also broken: "+joinWords(e.Accompanying))
 	}

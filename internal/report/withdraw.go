@@ -47,7 +47,7 @@ func runEntries(dir string) []string {
 	if len(names) == 0 {
 		return nil
 	}
-	record := []string{ScenarioFile, HistoryFile, VerdictFile, RequestsFile, VisualizationFile}
+	record := []string{ScenarioFile, HistoryFile, VerdictFile, RequestsFile, VisualizationFile, RaceFile, MarkdownFile}
 	entries, _ := os.ReadDir(dir) // what cannot be listed stays where it is
 	for _, e := range entries {
 		if slices.Contains(record, e.Name()) || e.IsDir() && exists(filepath.Join(dir, e.Name(), ScenarioFile)) {

@@ -52,6 +52,15 @@ type Subject struct {
 	Members []Subject
 }
 
+// Library returns how a program describes itself, which is usually by the name and version of its
+// library. It returns "" for any other subject.
+func (s Subject) Library() string {
+	if s.Source != s.Name {
+		return ""
+	}
+	return s.Summary
+}
+
 // ForClient returns the subject that the client with an index runs: one of the members, or else s.
 func (s Subject) ForClient(client int) Subject {
 	if len(s.Members) == 0 {

@@ -38,3 +38,15 @@ for (const figure of document.querySelectorAll(".lanes")) {
     }, { passive: false });
   }
 }
+
+// Porcupine's page measures its texts and scrolls to the conflict as it loads, so it is loaded only when it is opened.
+for (const drawing of document.querySelectorAll(".drawing")) {
+  drawing.hidden = false;
+  drawing.addEventListener("toggle", () => {
+    const frame = document.createElement("iframe");
+    frame.title = drawing.textContent;
+    frame.sandbox = "allow-scripts";
+    frame.srcdoc = drawing.dataset.page;
+    drawing.append(frame);
+  }, { once: true });
+}
