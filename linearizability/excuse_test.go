@@ -117,3 +117,15 @@ func TestLaterFaultKeepsViolation(t *testing.T) {
 		}
 	})
 }
+
+// Whether the run goes on after a refusal must not decide what the refusal shows.
+func TestNewcomerJustAfterAWaitShowsAStuckLock(t *testing.T) {
+	const stuck = "fixed;; acquire c0 0-1; release c0 2-3; cut! c0 1-2; acquire c0 1-16001 info; acquire c1 16002-16003 fail Held Try"
+	for _, script := range []string{stuck, stuck + "; cut! c0 16663-"} {
+		p, h := probeHistory(script)
+		p.End = max(p.End, h[len(h)-1].Time())
+		if v := Check(t.Context(), p, h); !hasSymptom(v, func(s verdict.Symptom) bool { return s.Kind == verdict.Stuck }) {
+			t.Errorf("%s: got %+v", script, v.Symptoms)
+		}
+	}
+}
