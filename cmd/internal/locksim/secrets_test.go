@@ -28,9 +28,11 @@ func wantNoSecret(t *testing.T, secret string, args ...string) (code int) {
 func TestSecretsStayOutOfErrors(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, password := range []string{"S3CRET", "S3CRET%zz", "S3CRET/ab", "ab/S3CRET", "S3CRET#"} {
-		t.Setenv("LOCKPROOF_NATS_URL", "nats://u:"+password+"@127.0.0.1:1")
 		for _, command := range []string{"doctor nats", "doctor nats --start", "sweep status", "run --backend nats"} {
-			wantNoSecret(t, "S3CRET", strings.Fields(command)...)
+			t.Setenv("LOCKPROOF_NATS_URL", "nats://u:"+password+"@127.0.0.1:1") // a sweep unsets it
+			if wantNoSecret(t, "S3CRET", strings.Fields(command)...) == exitOK && command != "doctor nats" {
+				t.Errorf("%s did not use the URL", command)
+			}
 		}
 	}
 	wantRejected(t, "pass it in the environment", "run", "--backend", "nats", "--subject", "exec:./lock redis://u:S3CRET@host")
