@@ -20,13 +20,13 @@ func validEvents() map[string]history.Event {
 		"extend reenter leave downgrade repeat":        {history.Invoke, history.OK, history.Fail, history.Info},
 		"claim exit":                                   {history.OK, history.Fail, history.Info},
 		"start request cancel work output submit skip": {history.Info},
-		"ask load": {history.OK}, "store": {history.Invoke, history.OK}, "read write": {history.OK, history.Fail},
+		"ask load": {history.OK}, "store": {history.Invoke, history.OK}, "read write expect": {history.OK, history.Fail},
 	} {
 		for name := range strings.FieldsSeq(ops) {
 			for _, phase := range phases {
 				e := history.Event{At: 5, Lock: "a", Phase: phase}
-				e.Op, _ = historytest.Named(name, history.OpSkip)
-				if !slices.Contains(strings.Fields("acquire inspect close crash give-up tamper "+ofWorld), name) || e.Op == history.OpAcquire && phase == history.OK {
+				e.Op, _ = historytest.Named(name, history.OpExpect)
+				if !slices.Contains(strings.Fields("acquire inspect close crash give-up tamper expect "+ofWorld), name) || e.Op == history.OpAcquire && phase == history.OK {
 					e.Grant = 1
 				}
 				if e.Op == history.OpFault {
@@ -44,7 +44,7 @@ func validEvents() map[string]history.Event {
 
 func TestValidatePhasesAndGrants(t *testing.T) {
 	valid := validEvents()
-	for op := range history.OpSkip + 2 {
+	for op := range history.OpExpect + 2 {
 		for phase := range history.Info + 2 {
 			for grant := range int64(2) {
 				e := history.Event{At: 5, Lock: "a", Op: op, Phase: phase, Grant: grant}
@@ -144,8 +144,8 @@ func TestEventString(t *testing.T) {
 }
 
 func TestConstantStrings(t *testing.T) {
-	got := fmt.Sprint(history.OpSkip, history.OpSkip+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
-	if want := "skip op(35) info phase(5) exclusive shared held proof(3)"; got != want {
+	got := fmt.Sprint(history.OpExpect, history.OpExpect+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
+	if want := "expect op(36) info phase(5) exclusive shared held proof(3)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

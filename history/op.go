@@ -113,11 +113,14 @@ const (
 	OpDrain
 	// OpSkip (info) records that the script could not test what it was meant to. Detail says why.
 	OpSkip
+	// OpExpect records the result of a call for which a race file expects one: ok if it is the expected
+	// result, and otherwise fail. Detail quotes the step and the result.
+	OpExpect
 )
 
 // OfProbe reports whether o is OpFault, or one of the operations that Lockproof records only in
 // probes. The events of these operations belong to no process.
-func (o Op) OfProbe() bool { return OpFault <= o && o <= OpSkip }
+func (o Op) OfProbe() bool { return OpFault <= o && o <= OpExpect }
 
 // ops has the name of each operation, the phases that it may have, and what its events must refer to.
 var ops = [...]struct {
@@ -160,6 +163,7 @@ var ops = [...]struct {
 	OpTask:      {"task", anyPhase, nothing},
 	OpDrain:     {"drain", invokeOrOK, nothing},
 	OpSkip:      {"skip", infoOnly, nothing},
+	OpExpect:    {"expect", okOrFail, nothing},
 }
 
 // A reference is what the events of an operation must name.

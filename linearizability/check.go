@@ -69,6 +69,10 @@ func rulesFor(p *history.Params, h history.Events) (properties []verdict.Propert
 			}
 		}
 	}
+	if slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpExpect }) {
+		properties = append(properties, verdict.Property{Name: verdict.Expectations, Class: verdict.Notice, Basis: verdict.Rule})
+		rules = append(rules, timeline.Rule{Property: verdict.Expectations, Check: expectations})
+	}
 	add(verdict.Promise, promises.Checks(p, h))
 	add(verdict.Oracle, oraclerules.Checks(p))
 	// A report explains the first property that failed, so the gravest class goes first.

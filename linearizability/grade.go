@@ -429,6 +429,7 @@ func rank(s verdict.Symptom) int {
 		verdict.TwoHolders: -1,
 		verdict.LateWork:   -1,
 		// The remaining kinds tend to accompany another symptom that says more about the cause.
+		verdict.Unexpected:          1,
 		verdict.RequestsContinue:    1,
 		verdict.ToldLate:            1,
 		verdict.TaskLost:            1,

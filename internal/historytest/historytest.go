@@ -89,7 +89,7 @@ func (s *scriptState) item(process int, words []string) {
 	from, to, isCall := strings.Cut(words[2], "-")
 	op, isOp := Named(words[0], history.OpStore)
 	if name, ofProbe := strings.CutSuffix(words[0], "!"); ofProbe {
-		op, isOp = Named(name, history.OpSkip)
+		op, isOp = Named(name, history.OpExpect)
 	}
 	injected := Fault(words[0], client)
 	if injected != nil {
@@ -148,7 +148,7 @@ func (s *scriptState) defaults(e history.Event) history.Event {
 	}
 	switch e.Op {
 	case history.OpAcquire, history.OpInspect, history.OpTamper, history.OpRequest:
-	case history.OpCrash, history.OpClose, history.OpFault, history.OpStall, history.OpStart, history.OpSkip,
+	case history.OpCrash, history.OpClose, history.OpFault, history.OpStall, history.OpStart, history.OpSkip, history.OpExpect,
 		history.OpExit, history.OpSubmit, history.OpTask, history.OpDrain:
 		e.Lock = ""
 	case history.OpGiveUp:

@@ -63,6 +63,7 @@ var descriptions = map[SymptomKind]Description{
 		NamesCause: true,
 	},
 	CallHangs:        {Title: "A call never returns", Effect: "leaves a call hanging"},
+	Unexpected:       {Title: "A call does not have the expected result", Effect: "gives an unexpected result"},
 	CallFails:        {Title: "A call fails", Effect: "makes a call fail"},
 	RequestsContinue: {Title: "Requests go on for a released lock", Effect: "leaves requests running"},
 	ReplicaFails:     {Title: "A replica fails", Effect: "makes a replica fail"},

@@ -81,6 +81,8 @@ const (
 	StaleRenewal SymptomKind = "stale-renewal"
 	// LostAfterRelease means that the loss signal came after a successful release.
 	LostAfterRelease SymptomKind = "lost-after-release"
+	// Unexpected means that a call of a race did not have the result that the race file expects.
+	Unexpected SymptomKind = "unexpected"
 	// ReplicaFails means that a replica exited with an error before any fault.
 	ReplicaFails SymptomKind = "replica-fails"
 	// LateWork means that a replica worked at the same time as another replica, or after its own

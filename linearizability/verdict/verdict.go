@@ -114,6 +114,10 @@ const (
 	Termination      = "termination"
 )
 
+// Expectations is the name of the property that each call of a race has the result that its file expects.
+// Only the verdict of a race with such a call has it.
+const Expectations = "expectations"
+
 // The names of the properties that a lock may promise, which docs/reference/promises.md lists.
 const (
 	LockLinearizability     = "lock-linearizability"

@@ -175,7 +175,7 @@ func aimedAt(e *history.Event, q *wire.Request) bool {
 // quietOps are left out unless they are cited: they are frequent, or a request shows them better.
 var quietOps = []history.Op{
 	history.OpAsk, history.OpRead, history.OpWrite, history.OpLoad, history.OpStore, history.OpInspect,
-	history.OpRequest, history.OpClaim, history.OpStall, history.OpSkip, history.OpDrain,
+	history.OpRequest, history.OpClaim, history.OpStall, history.OpSkip, history.OpDrain, history.OpExpect,
 }
 
 // hasEvent reports whether an event that is not cited belongs to the excerpt. span is its call or fault, or nil.

@@ -59,6 +59,8 @@ func Describe(e *history.Event) string {
 		return cmp.Or(e.Detail, e.Fault.DescribeEnd(), string(e.Fault.Effect)+" ends")
 	case e.Op == history.OpStart, e.Op == history.OpExit:
 		return cmp.Or(e.Detail, e.Op.String()+"s")
+	case e.Op == history.OpExpect:
+		return e.Detail
 	case e.Claims:
 		return "claims task " + e.Task
 	case e.Acknowledges && e.NotApplied:

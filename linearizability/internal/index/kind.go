@@ -25,7 +25,7 @@ func checkKind(kind history.Kind, op history.Op) error {
 	case history.OpOutput, history.OpClaim, history.OpExit:
 		allowed = ofReplicas
 	default:
-		if isCall := !op.OfProbe() || callNames[op] != "" || op == history.OpCancel; isCall {
+		if isCall := !op.OfProbe() || callNames[op] != "" || op == history.OpCancel || op == history.OpExpect; isCall {
 			allowed = ofCalls
 		}
 	}
