@@ -324,6 +324,14 @@ func (a *Acquisition) HasDeadline() bool {
 	return bounded
 }
 
+// Asked reports whether a query of the lease (history.OpAsk) is in progress or queued.
+func (a *Acquisition) Asked() bool {
+	done := a.Status().State == Done
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return !done && slices.ContainsFunc(a.queue, func(k call.Invocation) bool { return k.Op == history.OpAsk })
+}
+
 // Check is like Valid, but first makes the client query its lease. The query may make the lock send
 // requests to the server. Check returns false if the client has not answered within limit.
 func (a *Acquisition) Check(limit time.Duration) bool {

@@ -3,6 +3,7 @@ package executor
 // This file finds the faults of a plan that never fired, and says which requests came instead.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,13 +61,24 @@ func isFrom(q wire.Request, target int) bool {
 	return !q.Background && (target == fault.Store || target == q.Client)
 }
 
-// Traffic counts the requests of a fault's target between two times, by the names that a fault can
-// give as its Op. An example is "from 0s to 6s, c0 sent Get x12, Put x3".
+// Traffic counts the requests of a fault's target between two times; see [CountOps]. An example is
+// "from 0s to 6s, c0 sent Get x12, Put x3".
 func (r *Result) Traffic(target int, from, until time.Duration) string {
+	meanwhile := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return q.Sent < from || q.Sent > until })
+	who := "the clients"
+	if target != fault.Store {
+		who = world.OwnerName(target)
+	}
+	return fmt.Sprintf("from %s to %s, %s sent %s", humanize.Duration(from), humanize.Duration(until), who, CountOps(meanwhile, target))
+}
+
+// CountOps counts those of the requests that a fault of the target can pick, by the names that the fault can give
+// as its Op. Examples are "Get x12, Put x3" and "no request".
+func CountOps(requests []wire.Request, target int) string {
 	var ops []string
 	counts := map[string]int{}
-	for _, q := range r.Requests {
-		if isFrom(q, target) && from <= q.Sent && q.Sent <= until {
+	for _, q := range requests {
+		if isFrom(q, target) {
 			if counts[q.Op] == 0 {
 				ops = append(ops, q.Op)
 			}
@@ -76,14 +88,7 @@ func (r *Result) Traffic(target int, from, until time.Duration) string {
 	for i, op := range ops {
 		ops[i] = fmt.Sprintf("%s x%d", op, counts[op])
 	}
-	if len(ops) == 0 {
-		ops = []string{"no request"}
-	}
-	who := "the clients"
-	if target != fault.Store {
-		who = world.OwnerName(target)
-	}
-	return fmt.Sprintf("from %s to %s, %s sent %s", humanize.Duration(from), humanize.Duration(until), who, strings.Join(ops, ", "))
+	return cmp.Or(strings.Join(ops, ", "), "no request")
 }
 
 // VictimTraffic is Traffic for the victim of a probe, over the whole run.

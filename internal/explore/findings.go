@@ -229,7 +229,8 @@ func describeSymptom(r *executor.Result, s verdict.Symptom) finding.Finding {
 	switch m := namer.Name(sighted, s); {
 	case m.Undeclared():
 		f.Title = s.Kind.Describe().Title + ", which only a declaration would allow"
-	case r.Scenario.Probe.Script == "": // a history that was recorded elsewhere names no script and no fault
+	case r.Scenario.Probe.Script == "", r.Scenario.Probe.Race != "":
+		// A history that was recorded elsewhere names no fault, and a race has no single one to blame.
 		f.Title = s.Kind.Describe().Title
 	case r.Params.HasReplicas() && !sighted.Scenario.Probe.HasFault() && r.FirstFault() <= s.At:
 		// No fault is to blame, but the story shows one. So the title must not say that there was none.

@@ -64,6 +64,9 @@ func probeView(r *executor.Result) *view {
 			v.Warnings = append(v.Warnings, "undecided: "+s.Detail)
 		}
 	}
+	if r.Scenario.Probe.Race != "" {
+		v.describeRace(r)
+	}
 	return v
 }
 

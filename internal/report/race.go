@@ -5,24 +5,43 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/races"
+	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // correctedFolder has the record of the corrected protocol, within the folder of a race.
 const correctedFolder = "corrected"
 
+// describeRace completes v, the view of the run r of a race file.
+func (v *view) describeRace(r *executor.Result) {
+	race, err := racefile.Parse([]byte(r.Scenario.Probe.Race))
+	if err != nil {
+		return // no valid scenario has such a race
+	}
+	var names []string
+	for client := range race.Clients() {
+		names = append(names, racefile.ClientName(client)+" is "+story.Name(client))
+	}
+	if v.Verdict == verdict.Unknown && !r.Interrupted {
+		v.Warnings[0] = r.Outcome.Reason
+	}
+	v.Warnings = append(v.Warnings, "In the story, "+joinWords(names)+".")
+}
+
 // raceView returns the view of a known race. Only the race is told; what else its run breaks is listed.
 func raceView(r *races.Result) *view {
 	v := probeView(r.Run)
-	v.Title, v.Outcome = titleOf("the known race "+r.Name, v.Backend), r.Summary
+	v.Title, v.Outcome = titleOf("the known race "+r.Name, v.Backend), r.File.Summary()
 	if !r.Occurred() {
 		v.Verdict, v.Outcome = verdict.Worst(v.Verdict, verdict.Unknown), "the race did not occur"
 		return v
 	}
 	race := v.Findings[slices.IndexFunc(v.Findings, func(e entry) bool { return e.Symptom.Kind == r.Symptom && e.Fails() })]
-	race.Advice = r.Explain
+	race.Advice = r.Explanation()
 	for _, e := range v.Findings {
 		if kind := e.Symptom.Kind; e.Fails() && kind != r.Symptom && !slices.Contains(race.Accompanying, kind) {
 			race.Accompanying = append(race.Accompanying, kind)
@@ -32,7 +51,7 @@ func raceView(r *races.Result) *view {
 	return v
 }
 
-// corrected returns the section in which the corrected protocol plays the probe of a race, or nil.
+// corrected returns the section in which the corrected protocol plays a race, or nil.
 func (s Section) corrected() *Section {
 	if s.Race == nil || s.Race.Corrected == nil {
 		return nil
@@ -50,7 +69,7 @@ func (s Section) corrected() *Section {
 // would have been decided: with the request that the fault has hit.
 func correctedView(r *races.Result) *view {
 	v := probeView(r.Corrected)
-	v.Title, v.Outcome = titleOf("the corrected protocol", v.Backend), "the same script"
+	v.Title, v.Outcome = titleOf("the corrected protocol", v.Backend), "the same race"
 	if v.Verdict != verdict.OK {
 		return v
 	}

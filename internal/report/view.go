@@ -204,6 +204,8 @@ func runName(r *executor.Result) string {
 	switch s := r.Scenario; {
 	case s.Subject == "":
 		return ""
+	case s.Probe != nil && s.Probe.Race != "":
+		return "race " + s.Probe.Name()
 	case s.Probe != nil:
 		return "probe " + s.Probe.Name()
 	}

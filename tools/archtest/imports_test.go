@@ -52,7 +52,8 @@ var layers = []layer{
 	{dir: "internal/workload/timing", only: []string{}},
 	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
 	{dir: "internal/executor/script", only: []string{"fault", "history", "internal/workload/timing"}},
-	{dir: "internal/executor/scenario", only: []string{"internal/textfile", "lock", "fault", "history", "internal/oracle", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor/script"}},
+	{dir: "internal/executor/racefile", only: []string{"internal/textfile", "fault"}},
+	{dir: "internal/executor/scenario", only: []string{"internal/textfile", "internal/executor/racefile", "lock", "fault", "history", "internal/oracle", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor/script"}},
 	{dir: "internal/executor/backend"},
 	{dir: "internal/executor/world"},
 	{dir: "internal/executor/call", only: []string{"lock", "history", "locktest/subject", "internal/subjects", "sim", "internal/executor"}},

@@ -1,17 +1,21 @@
 package locksim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/safefile"
+	"github.com/lockproof/lockproof/internal/textfile"
 )
 
 // stdinPath is the path that means standard input.
@@ -74,22 +78,37 @@ func interruptible[T any](ctx context.Context, read func() (T, error)) (T, error
 	}
 }
 
-// maxScenarioSize bounds a scenario file. Lockproof never writes a larger one.
-const maxScenarioSize = 16 << 20
+// maxInputSize bounds a scenario or a race file. Lockproof never writes a larger one.
+const maxInputSize = 16 << 20
 
-func readScenario(ctx context.Context, path string) (scenario.Scenario, error) {
+// readInput reads a scenario or a race file.
+func readInput(ctx context.Context, path string) ([]byte, error) {
 	f, err := openInput(path)
 	if err != nil {
-		return scenario.Scenario{}, err
+		return nil, err
 	}
 	defer f.Close()
-	b, err := interruptible(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(f, maxScenarioSize+1)) })
-	if err != nil {
-		return scenario.Scenario{}, err
+	b, err := interruptible(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(f, maxInputSize+1)) })
+	if err == nil && len(b) > maxInputSize {
+		err = fmt.Errorf("%s is larger than %d bytes", path, maxInputSize)
 	}
-	if len(b) > maxScenarioSize {
-		return scenario.Scenario{}, fmt.Errorf("%s is larger than %d bytes", path, maxScenarioSize)
+	return b, err
+}
+
+// isScenario reports whether a file is a scenario, and not a race. Its name says so or else, as for
+// standard input, whether it begins as JSON does.
+func isScenario(path string, file []byte) bool {
+	switch strings.ToLower(filepath.Ext(path)) {
+	case racefile.Extension:
+		return false
+	case ".json":
+		return true
 	}
+	text, _ := textfile.Text(file) // either reader reports that error
+	return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{"))
+}
+
+func decodeScenario(path string, b []byte) (scenario.Scenario, error) {
 	s, err := scenario.Decode(b)
 	if unknown := lookup.CheckBackend(s.Backend); err != nil && s.Backend != "" && unknown != nil {
 		err = unknown // the other errors assume a live backend

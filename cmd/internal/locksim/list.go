@@ -35,7 +35,7 @@ func topics() []topic {
 		{"variants", "Other uses of our lock (--subject)", func() string { return listBuiltIn(registry.Variants()) }},
 		{"faults", "Faults (--faults), and the worlds that can inject them", listFaults},
 		{"workload", "Workload (--workload NAME=VALUE,...)", func() string { return listWorkload(false) }},
-		{"races", "Known races (locksim replay RACE)", listRaces},
+		{"races", "Known races (locksim replay RACE; with --print, its file)", listRaces},
 	}
 }
 
@@ -144,7 +144,7 @@ func listWorkload(selfTest bool) string {
 func listRaces() string {
 	t := table{{"name", "description"}}
 	for _, r := range races.All() {
-		t.add(r.Name, "model of "+r.Subject.Model+": "+r.Summary)
+		t.add(r.Name, "model of "+r.Subject.Model+": "+r.File.Summary())
 	}
 	return t.format(1)
 }

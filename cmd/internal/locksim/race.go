@@ -2,7 +2,6 @@ package locksim
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"path/filepath"
 
@@ -15,11 +14,8 @@ import (
 	"github.com/lockproof/lockproof/internal/report"
 )
 
-// showRace shows a race in the simulator and then, if it names one, on a real server.
+// showRace shows a known race in the simulator and then, if it names one, on a real server.
 func showRace(cmd *cobra.Command, r races.Race, o *outputFlags) error {
-	if o.json != "" || o.junit != "" {
-		return errors.New("--json and --junit need a recorded run: replay the race first, and then its folder")
-	}
 	if err := checkFolder(o.dir); err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package locksim
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/races"
@@ -30,32 +30,45 @@ type replayFlags struct {
 	shrink, allowExec bool
 	backend           string
 	output            outputFlags
+
+	// The remaining flags are for a race.
+	subjectFlags
+	ttl           time.Duration
+	seed          uint64
+	strict, print bool
 }
 
 func replayCommand() *cobra.Command {
 	var f replayFlags
 	cmd := &cobra.Command{
-		Use:   "replay DIR|FILE|RACE",
-		Short: "Rerun or shrink a recorded run, or show a known race",
-		Long: `Replay reruns the scenario in a run folder, a scenario file, or - for standard
-input.
+		Use:   "replay FILE|RACE|DIR",
+		Short: "Play a race file or a known race, or rerun a recorded run",
+		Long: `Replay plays a race file against the lock that --subject names. Such a file
+lists calls, and what happens to their requests:
 
-A simulated run is repeated exactly. If its trace hash or history differs from
-the recording, replay shows where and exits with code 2. But if another version
-of Lockproof recorded it, replay says so, and gives the new run's verdict.
-A live run cannot be repeated exactly; replay runs the same scenario again.
+  A acquire
+  hold A write as renewal    # waits until A sends one
+  B acquire                  # waits until A's lease has expired
+  deliver renewal
+  C try -> refused
 
-A fault that you have written into a scenario must fire, or the exit code is 2.
+If a step is never reached, the exit code is 2. The format is described in
+docs/reference/races.md.
 
-The replay of a probe prints its steps, and exits with 0 for a limitation.
+A known race from locksim list races is played against our model of a library,
+unless you name another lock or server. --print shows its file.
 
-A race from locksim list races is a short script for our model of a library. It
-is shown step by step, in the simulator. For some races, a corrected protocol
-then plays the same script. nats-get-put also runs on a real server.`,
-		Example: `  locksim replay runs/natslock-sim-2
-  locksim replay runs/natslock-sim-6 --shrink --out small
-  locksim replay nats-get-put`,
-		Args: cli.Args("DIR|FILE|RACE"),
+A run folder or a scenario file is run again. A simulated run is repeated
+exactly: if it differs from its recording, replay shows where and exits with 2,
+unless another version of Lockproof recorded it. A fault that you have written
+into a scenario must fire, or the exit code is 2.
+
+FILE may be - for standard input.`,
+		Example: `  locksim replay incident.race --backend nats --subject exec:./adapter
+  locksim replay nats-get-put
+  locksim replay nats-get-put --print >my.race
+  locksim replay runs/natslock-sim-6 --shrink --out small`,
+		Args: cli.Args("FILE|RACE|DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return raceNames(), cobra.ShellCompDirectiveDefault
@@ -64,7 +77,13 @@ then plays the same script. nats-get-put also runs on a real server.`,
 	cmd.Flags().BoolVar(&f.shrink, "shrink", false, "remove faults, clients and time from a failing simulated run, as long as it still fails")
 	f.output.register(cmd.Flags())
 	cmd.Flags().BoolVar(&f.allowExec, "allow-exec", false, "allow a scenario to start the programs that it names")
-	cmd.Flags().StringVar(&f.backend, "backend", "", "your server, as "+lookup.TCPBackend+", if the run was on one")
+	lookup.BackendVar(cmd.Flags(), &f.backend, "",
+		"server on which to play a race (default sim); for a run that was on a server of yours, that server as "+lookup.TCPBackend)
+	f.registerSubject(cmd.Flags())
+	cmd.Flags().DurationVar(&f.ttl, "ttl", 0, "lease duration for a race (default that of its file, or 1s)")
+	cmd.Flags().Uint64Var(&f.seed, "seed", 0, "seed for a race in the simulator")
+	cmd.Flags().BoolVar(&f.strict, "strict", false, "treat the warnings and limitations of a race as violations")
+	cmd.Flags().BoolVar(&f.print, "print", false, "print the file of a race, and play nothing")
 	return cmd
 }
 
@@ -82,16 +101,65 @@ func (f *replayFlags) chooseServer(s *scenario.Scenario) error {
 }
 
 func (f *replayFlags) run(cmd *cobra.Command, path string) error {
-	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) && path != stdinPath {
-		race, ok := races.Find(path)
-		if !ok {
-			return fmt.Errorf("%s: no such file or directory, nor a race in locksim list races", path)
+	info, err := os.Stat(path)
+	switch {
+	case path != stdinPath && errors.Is(err, fs.ErrNotExist):
+		return f.knownRace(cmd, path)
+	case path != stdinPath && err == nil && info.IsDir():
+		if err := checkOneRun(path); err != nil {
+			return err
 		}
-		return showRace(cmd, race, &f.output)
+		recorded, err := report.ReadFolder(path)
+		if err != nil {
+			return err
+		}
+		return f.rerun(cmd, path, recorded.Scenario, recorded)
 	}
-	s, recorded, err := readRecording(cmd.Context(), path)
+	file, err := readInput(cmd.Context(), path)
 	if err != nil {
 		return err
+	}
+	if !isScenario(path, file) {
+		race, err := racefile.Parse(file)
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		return f.playRace(cmd, path, race)
+	}
+	s, err := decodeScenario(path, file)
+	if err != nil {
+		return err
+	}
+	return f.rerun(cmd, path, s, nil)
+}
+
+// knownRace plays the known race with the given name. Unless a flag says otherwise, its model plays it.
+func (f *replayFlags) knownRace(cmd *cobra.Command, name string) error {
+	race, ok := races.Find(name)
+	switch {
+	case !ok:
+		return fmt.Errorf("%s: no such file or directory, nor a race in locksim list races", name)
+	case firstGiven(cmd, slices.Concat(raceOnlyFlags, []string{"backend", "json", "junit", "shrink", "allow-exec"})...) == "":
+		return showRace(cmd, race, &f.output)
+	case !cmd.Flags().Changed("subject"):
+		f.given = []string{race.Subject.Name}
+	}
+	return f.playRace(cmd, name, race.File)
+}
+
+// notFromStdin returns err, the error of looking up a subject. If that asks for another program, which could not
+// read the input again, it returns an error that says so.
+func notFromStdin(path string, err error) error {
+	if path == stdinPath && errors.As(err, new(*cli.HandOverError)) {
+		return fmt.Errorf("this run needs %s, which cannot read standard input again; pass it as a file", lookup.Full)
+	}
+	return err
+}
+
+// rerun runs the scenario s again, which was read from path. recorded is the result that was saved with it, or nil.
+func (f *replayFlags) rerun(cmd *cobra.Command, path string, s scenario.Scenario, recorded *executor.Result) error {
+	if flag := firstGiven(cmd, raceOnlyFlags...); flag != "" {
+		return fmt.Errorf("--%s is for a race file, and %s is a recorded run", flag, path)
 	}
 	if err := f.chooseServer(&s); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -103,11 +171,8 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 	}
 	subject, err := scenarioSubject(cmd.Context(), s, lookup.Trust(f.allowExec))
-	if path == stdinPath && errors.As(err, new(*cli.HandOverError)) {
-		return fmt.Errorf("this scenario needs %s, which cannot read standard input again; pass it as a file", lookup.Full)
-	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return fmt.Errorf("%s: %w", path, notFromStdin(path, err))
 	}
 	out, err := f.output.open(cmd, append(subjectFiles(s.Subject, s.OtherSubject), path)...)
 	if err != nil {
@@ -165,20 +230,4 @@ func replayProgress(s scenario.Scenario, recorded *executor.Result) cli.Progress
 		p.End = time.Now().Add(recorded.Params.End)
 	}
 	return p
-}
-
-// readRecording reads a scenario file, or a run folder with its recorded result.
-func readRecording(ctx context.Context, path string) (scenario.Scenario, *executor.Result, error) {
-	if info, err := os.Stat(path); err != nil || !info.IsDir() {
-		s, err := readScenario(ctx, path)
-		return s, nil, err
-	}
-	if err := checkOneRun(path); err != nil {
-		return scenario.Scenario{}, nil, err
-	}
-	folder, err := report.ReadFolder(path)
-	if err != nil {
-		return scenario.Scenario{}, nil, err
-	}
-	return folder.Scenario, folder, nil
 }

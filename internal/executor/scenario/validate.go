@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
 )
@@ -156,6 +157,8 @@ func (s Scenario) validateProbe() error {
 		// Do not check the name of the probe's script. The scripts for applications are defined under
 		// internal/workload, so this package does not know their names.
 		return errors.Join(s.Application.Validate(), s.Probe.Profile.Validate())
+	case s.Probe.Race != "":
+		return s.validateRace()
 	case s.Clients < script.Roles || s.Locks != 2:
 		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)
 	case len(s.Plan) > 0 || s.Prologue != nil:
@@ -169,6 +172,20 @@ func (s Scenario) validateProbe() error {
 		return fmt.Errorf("probe: %w", err)
 	}
 	return nil
+}
+
+// validateRace checks a scenario whose probe is a race.
+func (s Scenario) validateRace() error {
+	race, err := racefile.Parse([]byte(s.Probe.Race))
+	switch {
+	case err != nil:
+		return fmt.Errorf("probe: race: %w", err)
+	case s.Clients < race.Clients():
+		return fmt.Errorf("probe: the race needs %d clients", race.Clients())
+	case len(s.Plan) > 0 || s.Prologue != nil || s.Probe.HasFault():
+		return errors.New("probe: a race cannot be combined with a plan, a prologue or another fault")
+	}
+	return s.Probe.Profile.Validate()
 }
 
 // validateSettings returns an error if the subject rejects the lease settings of any client.

@@ -146,6 +146,9 @@ func (p Probe) ForContract(c history.Contract) []Probe {
 
 // FindScript returns the script that p names, or the zero Script if the name is unknown.
 func (p Probe) FindScript() Script {
+	if p.Race != "" {
+		return Script{Name: p.Script}
+	}
 	if i := slices.IndexFunc(Scripts(), func(s Script) bool { return s.Name == p.Script }); i >= 0 {
 		return Scripts()[i]
 	}
@@ -167,7 +170,7 @@ func (p Probe) Continuation() Sequence {
 // FindStep returns the step of the probe's script in which faults begin. It returns the zero Step
 // if the script has no such step, as is the case for every hand-written script.
 func (p Probe) FindStep() Step {
-	if s, err := Parse(p.Script); err == nil {
+	if s, err := Parse(p.Script); err == nil && p.Race == "" {
 		return s.step()
 	}
 	return Step{}

@@ -1,18 +1,18 @@
-// Package races has the known races of published locks, and plays them. A race is one probe (see
-// package script) of our model of the library (see package models), so nothing is left to chance.
-// Begin with [Race]. The races themselves are in catalog.go.
+// Package races has the known races of published locks, and plays them. Each is a race file in the folder
+// "files", which is played against our model of the library (see package models). Begin with [Race].
 package races
 
 import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -22,12 +22,10 @@ import (
 type Race struct {
 	// Name identifies the race, such as "nats-get-put".
 	Name string
-	// Summary describes the race in one line, and Explain in a few sentences.
-	Summary, Explain string
+	// File has the steps. The first paragraph of its comment describes the race, and the second explains it.
+	File *racefile.Race
 	// Subject is the model that has the race.
 	Subject subjects.Subject
-	// Probe brings the race about. It has no profile, which Play measures.
-	Probe script.Probe
 	// Symptom is the violation that the checker must then find.
 	Symptom verdict.SymptomKind
 	// Correction is nil unless we have a model without the race.
@@ -40,7 +38,7 @@ type Race struct {
 type Correction struct {
 	// Subject is the model with the change.
 	Subject subjects.Subject
-	// Explain says what was changed, and how the probe then goes.
+	// Explain says what was changed, and how the race then goes.
 	Explain string
 }
 
@@ -68,15 +66,15 @@ func (r *Result) Occurred() bool {
 	})
 }
 
-// Play plays the probe of r with its model, and with the correction. backends must contain the named
+// Play plays r with its model, and with the correction. backends must contain the named
 // backend, unless that is scenario.BackendSim. If ctx ends first, Play returns its error.
 func (r Race) Play(ctx context.Context, backendName string, backends ...backend.Kind) (*Result, error) {
 	result := &Result{Race: r}
 	var runErr, correctedErr error
 	var both sync.WaitGroup // a live run mostly waits
-	both.Go(func() { result.Run, runErr = play(ctx, r.Subject, r.Probe, backendName, backends) })
+	both.Go(func() { result.Run, runErr = r.play(ctx, r.Subject, backendName, backends) })
 	if c := r.Correction; c != nil {
-		both.Go(func() { result.Corrected, correctedErr = play(ctx, c.Subject, r.Probe, backendName, backends) })
+		both.Go(func() { result.Corrected, correctedErr = r.play(ctx, c.Subject, backendName, backends) })
 	}
 	both.Wait()
 	if err := cmp.Or(ctx.Err(), runErr, correctedErr); err != nil {
@@ -85,15 +83,12 @@ func (r Race) Play(ctx context.Context, backendName string, backends ...backend.
 	return result, nil
 }
 
-// play measures the subject, because a probe derives its waits from the profile, and then plays p.
-func play(ctx context.Context, subject subjects.Subject, p script.Probe, backendName string, backends []backend.Kind) (*executor.Result, error) {
-	only := explore.Config{Only: []string{script.Once}, Backends: backends}
-	measured, err := explore.Run(ctx, subject, scenario.Scenario{Backend: backendName}, only)
-	if err != nil {
-		return nil, err
-	}
-	s := measured.Scenario
-	p.Profile = measured.Profile
-	s.Probe = &p
-	return explore.Replay(ctx, subject, s, backends...)
+func (r Race) play(ctx context.Context, subject subjects.Subject, backendName string, backends []backend.Kind) (*executor.Result, error) {
+	return explore.PlayRace(ctx, subject, scenario.Scenario{Backend: backendName}, r.Name, r.File, false, backends...)
+}
+
+// Explanation returns the comment of the file, without its summary.
+func (r Race) Explanation() string {
+	_, rest, _ := strings.Cut(r.File.Comment, "\n")
+	return rest
 }

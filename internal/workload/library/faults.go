@@ -79,7 +79,7 @@ func (p *probeRunner) endFault(f *injection) {
 	// Ask the holders at once whether their leases are valid. For example, the victim's lease expires
 	// during a pause. When the victim resumes, a faulty library reports the lease as valid, but only
 	// until its next renewal fails. A later question would miss that mistake.
-	p.nextQuery = 0
+	p.queries.Next = 0
 	p.queryLeases()
 }
 

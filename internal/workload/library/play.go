@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -34,6 +35,8 @@ func Play(
 		contract:   subject.ContractFor(s.Promises(subject)),
 		sharedMode: subject.SharedMode,
 	}
+	// The script Hold is the run that measures whether leases are fixed, so p.fixed cannot be trusted in it.
+	p.queries = executor.Queries{Every: timing.QueryEvery(p.Lease), DeadlinesMove: !p.fixed() || p.probe.Script == script.Hold}
 	p.first.Fault = p.probe.Fault
 	p.first.reaction = p.probe.Reaction
 	p.second.Fault = p.probe.Second.Fault

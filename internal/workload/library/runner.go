@@ -88,11 +88,8 @@ type acquires struct {
 	holders [script.Holders]*executor.Acquisition
 	// other is the victim's latest acquire of the second lock, or nil.
 	other *executor.Acquisition
-	// grantsSeen is the number of grants that queryLeases saw when it last ran. That method asks
-	// holders whether their leases are still valid, and does so after each new grant.
-	grantsSeen int
-	// nextQuery is the Driver's time at which queryLeases next asks, even if there is no new grant.
-	nextQuery time.Duration
+	// queries decides when holders are asked whether their leases are still valid.
+	queries executor.Queries
 }
 
 // An injection is a fault of a probe, and its state. The times are read from the Driver's clock.

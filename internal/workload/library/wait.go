@@ -10,15 +10,7 @@ package library
 //     reach a known point of a lease.
 //   - In await, a stall does not count. Use it to give a client the whole time in which to act.
 
-import (
-	"slices"
-	"time"
-
-	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/executor"
-	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/workload/timing"
-)
+import "time"
 
 // sleep waits for the duration d. Stalls of the host count toward that duration.
 func (p *probeRunner) sleep(d time.Duration) { p.wait(d, func() bool { return false }) }
@@ -55,7 +47,7 @@ func (p *probeRunner) watch(left func() time.Duration, done func() bool) {
 	}
 	for !over() && left() > 0 {
 		// Wake up in time for the next regular query of the leases.
-		p.Until(min(left(), max(1, p.nextQuery-p.Now())), over)
+		p.Until(min(left(), max(1, p.queries.Next-p.Now())), over)
 	}
 }
 
@@ -72,56 +64,7 @@ func (p *probeRunner) repeat(left func() time.Duration, done func() bool, body f
 	}
 }
 
-// queryLeases asks holders whether their leases are still valid, and so puts the answers into the
-// history. It does nothing unless the time p.nextQuery has come, or there has been a new grant since
-// it last ran.
-//
-// A library may answer such a query by sending a request to the store. In the log of requests, that
-// request could be mistaken for a renewal. So a holder is asked only if its answer matters. A holder
-// with a call in progress is never asked.
+// queryLeases asks holders whether their leases are still valid, if their answers matter now.
 func (p *probeRunner) queryLeases() {
-	// Count the grants, and find the time of the last.
-	grants := 0
-	last := time.Duration(0)
-	for _, a := range p.all {
-		if s := a.Status(); s.Granted > 0 {
-			grants++
-			last = max(last, s.Granted)
-		}
-	}
-	due := p.Now() >= p.nextQuery
-	if due {
-		p.nextQuery = p.Now() + timing.QueryEvery(p.Lease)
-	} else if grants == p.grantsSeen {
-		return
-	}
-	p.grantsSeen = grants
-	for _, a := range p.all {
-		s := a.Status()
-		if s.State != executor.Holding || s.Busy {
-			continue
-		}
-		// mayMove is true if renewals in the background may move the lease's deadline. That is so unless
-		// leases are fixed. The script Hold is the run that measures whether they are fixed, so during
-		// that script p.fixed cannot be trusted yet.
-		mayMove := !p.fixed() || p.probe.Script == script.Hold
-		// Once the fault has fired, query every holder regularly. Before the fault, only a lease whose
-		// deadline may move needs regular queries. Without them, the history would not show the new
-		// deadline.
-		regularly := p.first.fired() || s.Validity > 0 && mayMove
-		// The order in which acquires return may differ from the order of the grants in the store. For
-		// example, the store grants the victim the lock, and a fault delays the reply. The lease
-		// expires, and the contender is granted the lock. Then the reply arrives, and the victim's grant
-		// seems to be the last. So after a fault, assume that another client's grant has followed the
-		// victim's if it came after the victim's acquire began (s.Asked).
-		late := p.first.fired() && s.Client == victim && slices.ContainsFunc(p.all, func(b *executor.Acquisition) bool {
-			return b.Status().Client != victim && b.Status().Granted > s.Asked
-		})
-		// A holder is overtaken if another grant has followed its own. Always query such a holder,
-		// because the answer shows whether two clients believe that they have the lock.
-		overtaken := s.Granted < last || late
-		if overtaken || due && regularly {
-			a.Call(history.OpAsk)
-		}
-	}
+	p.queries.Ask(p.Now(), p.all, p.first.fired(), func(client int) bool { return client == victim })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/library/race"
 )
 
 // Workload is the workload.Workload for a lock library. Its method Explore is in plan.go, Name and
@@ -61,6 +62,9 @@ func (l labs) Play(ctx context.Context, s scenario.Scenario, a workload.Assignme
 	lab := l.lab
 	if l.serverLab != nil && disturbsServer(*s.Probe) {
 		lab = l.serverLab
+	}
+	if s.Probe.Race != "" {
+		return race.Play(ctx, lab, l.subject, s)
 	}
 	return Play(ctx, lab, l.subject, s, a.Placement, a.Sample)
 }
