@@ -121,16 +121,16 @@ type Network struct {
 // the run.
 type Interval struct {
 	// Client is the index of a client, or AllClients where that is allowed.
-	Client int           `json:"client"`
-	From   time.Duration `json:"from"`
-	To     time.Duration `json:"to"`
+	Client int           `json:"client" null:"refused"`
+	From   time.Duration `json:"from" null:"refused"`
+	To     time.Duration `json:"to" null:"refused"`
 }
 
 // Stall is a half-open interval [From, To) in which the host stalled, in true time since the
 // start of the run.
 type Stall struct {
-	From time.Duration `json:"from"`
-	To   time.Duration `json:"to"`
+	From time.Duration `json:"from" null:"refused"`
+	To   time.Duration `json:"to" null:"refused"`
 }
 
 // MaxDrift returns the largest clock error that can accumulate during one TTL, rounded up.

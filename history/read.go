@@ -72,6 +72,8 @@ type lineReader struct {
 	text *bufio.Reader
 	// number is that of the line which was read last.
 	number int
+	// raw is that line, with its line break.
+	raw []byte
 	// unended reports that this line has no line break, and so is the last.
 	unended bool
 }
@@ -80,6 +82,7 @@ type lineReader struct {
 func (r *lineReader) next() ([]byte, error) {
 	for {
 		line, err := r.text.ReadSlice('\n')
+		r.raw = line
 		r.unended = errors.Is(err, io.EOF)
 		if r.unended && len(line) == 0 {
 			return nil, io.EOF
@@ -114,7 +117,7 @@ func (r *lineReader) header() (head header, hasPromises bool, err error) {
 	}
 	switch err := textfile.Peek(line, &first); {
 	case err != nil:
-		return head, false, fmt.Errorf("not a header: %w", r.explain(err))
+		return head, false, cmp.Or(textfile.Damage(r.raw), fmt.Errorf("not a header: %w", r.explain(err)))
 	case first.Schema == "":
 		return head, false, fmt.Errorf(`not a header: the first line needs "schema":%q`, schema)
 	case first.Schema != schema:
@@ -137,7 +140,7 @@ func (r *lineReader) event() (Event, error) {
 	const missing = math.MinInt
 	e := Event{At: missing, Client: missing, Process: missing}
 	if err := textfile.Unmarshal(line, &e); err != nil {
-		return e, r.explain(err)
+		return e, cmp.Or(textfile.Damage(r.raw), r.explain(err))
 	}
 	if e.Op == OpTamper && e.Client == missing && e.Process == missing {
 		e.Client, e.Process = 0, 0 // no client is responsible for tampering
@@ -169,7 +172,7 @@ func (r *lineReader) explain(err error) error {
 		return errors.New("truncated: the file ends inside a line")
 	case bad.CutShort:
 		return errors.New("not a complete JSON object: it is truncated, or spread over lines that jq -c would join")
-	case bad.Field == "":
+	case bad.Syntax && bad.Field == "":
 		return fmt.Errorf("%w; each line must be one JSON object, and end with LF or CRLF", err)
 	case bad.Field == "at":
 		return fmt.Errorf("%w; %s", err, timeHint)

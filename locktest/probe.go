@@ -41,8 +41,7 @@ func (c *config) probe(ctx context.Context, t *testing.T, subject subjects.Subje
 	}
 	if c.baseline != "" {
 		config.Exhaustive = true
-		var err error
-		if config.Accepted, config.AcceptedFindings, err = explore.ReadBaseline(c.baseline); err != nil {
+		if err := config.ReadBaseline(c.baseline); err != nil {
 			t.Fatalf("locktest: Baseline: %v", err)
 		}
 	}

@@ -42,7 +42,7 @@ func main() {
 	err := release()
 	status.Stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, lookup.Full+":", cli.ErrorText(err))
+		cli.PrintMessage(os.Stderr, lookup.Full, cli.ErrorText(err))
 		code = cmp.Or(code, report.ExitCannotRun)
 	}
 	os.Exit(code)

@@ -81,7 +81,7 @@ func run(args []string, stdout, stderr io.Writer) exitStatus {
 	out := cli.NewOutput(stdout)
 	var end exitStatus
 	root := command(&end, func(format string, args ...any) {
-		fmt.Fprintln(stderr, "lockrun:", cli.Line(fmt.Sprintf(format, args...)))
+		cli.PrintMessage(stderr, "lockrun", cli.Line(fmt.Sprintf(format, args...)))
 	})
 	root.SetArgs(args)
 	root.SetOut(out)
@@ -100,7 +100,7 @@ func run(args []string, stdout, stderr io.Writer) exitStatus {
 	}
 	end.code = exitCode(err)
 	if end.code != exitOK { // with --conflict-exit-code 0 a held lock is not an error
-		fmt.Fprintln(stderr, "lockrun:", cli.ErrorLine(err))
+		cli.PrintMessage(stderr, "lockrun", cli.ErrorLine(err))
 	}
 	return end
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/explore/finding"
@@ -54,20 +55,39 @@ var findingID = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]*)+(:\S*)?$`)
 // swappedSuffix ends the IDs of a run with Config.Swapped.
 const swappedSuffix = ":swapped"
 
-// ReadBaseline returns the IDs in a baseline file. Those on lines with a keyword are exact, and are
-// for Config.Accepted. Those that are alone on their lines are bare, and are for
-// Config.AcceptedFindings.
-func ReadBaseline(path string) (exact, bare []string, err error) {
+// ReadBaseline makes c accept what a baseline file lists. The IDs on lines with a keyword go to Accepted,
+// and those that are alone on their lines to AcceptedFindings.
+func (c *Config) ReadBaseline(path string) error {
 	b, err := readBaseline(path)
-	return b.exact, b.bare, err
+	c.Accepted, c.AcceptedFindings, c.baseline = b.exact, b.bare, b.lines
+	return err
 }
 
 // A baseline is the content of a baseline file.
 type baseline struct {
 	text        string
 	exact, bare []string
+	lines       []baselineLine
 	// versioned reports that the file has a line with its version.
 	versioned bool
+}
+
+// A baselineLine is a line that has IDs.
+type baselineLine struct {
+	// place is the file and the number of the line, as in "known.txt:7".
+	place string
+	// ids are the IDs as they are written.
+	ids []string
+	// versioned reports that the line comes after the version.
+	versioned bool
+}
+
+// presentIDs returns the IDs that one of l.ids stands for.
+func (l baselineLine) presentIDs(id string) []string {
+	if l.versioned {
+		return []string{id}
+	}
+	return upgradeID(id)
 }
 
 // readBaseline reads a baseline file, and upgrades the IDs that come before its version.
@@ -81,16 +101,21 @@ func readBaseline(path string) (baseline, error) {
 		return baseline{}, fmt.Errorf("%s: %w", path, err)
 	}
 	b := baseline{text: string(text)}
-	for i, line := range lineBreak.Split(b.text, -1) {
-		if err := b.parseLine(line); err != nil {
-			return baseline{}, fmt.Errorf("%s:%d: %w", path, i+1, err)
+	lines := lineBreak.Split(b.text, -1)
+	for i, line := range lines {
+		place := fmt.Sprintf("%s:%d", path, i+1)
+		if err := b.parseLine(place, line); err != nil {
+			if i < len(lines)-1 {
+				line += "\n"
+			}
+			return baseline{}, fmt.Errorf("%s: %w", place, cmp.Or(textfile.Damage([]byte(line)), err))
 		}
 	}
 	return b, nil
 }
 
 // parseLine adds a line of the file to b.
-func (b *baseline) parseLine(line string) error {
+func (b *baseline) parseLine(place, line string) error {
 	if version := versionLine.FindStringSubmatch(line); version != nil {
 		if version[1] != baselineSchema {
 			return fmt.Errorf("schema %q is not supported; this version reads %q", version[1], baselineSchema)
@@ -98,24 +123,36 @@ func (b *baseline) parseLine(line string) error {
 		b.versioned = true
 		return nil
 	}
-	line, _, _ = strings.Cut(line, "#")
-	ids := strings.Fields(line)
+	entry, _, _ := strings.Cut(line, "#")
+	ids := strings.Fields(entry)
 	hasKeyword := len(ids) == 2 && ids[1] == keywordOnly || len(ids) > 2 && ids[1] == keywordCovers
 	if hasKeyword {
 		ids = slices.Delete(ids, 1, 2)
 	}
-	if !hasKeyword && len(ids) > 1 || slices.ContainsFunc(ids, func(id string) bool { return !findingID.MatchString(id) }) {
-		return errors.New(`want "ID", "ID only" or "ID covers ID2 ID3", with the IDs of findings`)
+	switch bad := slices.IndexFunc(ids, func(id string) bool { return !findingID.MatchString(id) }); {
+	case hasKeyword && bad >= 0:
+		return fmt.Errorf("%s is not the ID of a finding, in %s", quote(ids[bad]), quote(line))
+	case !hasKeyword && len(ids) > 1, bad >= 0:
+		return fmt.Errorf(`want "ID", "ID only" or "ID covers ID2 ID3", with the IDs of findings, not %s`, quote(line))
 	}
-	if !b.versioned {
-		ids = upgradeIDs(ids)
+	l := baselineLine{place: place, ids: ids, versioned: b.versioned}
+	for _, id := range ids {
+		if hasKeyword {
+			b.exact = append(b.exact, l.presentIDs(id)...)
+		} else {
+			b.bare = append(b.bare, l.presentIDs(id)...)
+		}
 	}
-	if hasKeyword {
-		b.exact = append(b.exact, ids...)
-	} else {
-		b.bare = append(b.bare, ids...)
+	if len(ids) > 0 {
+		b.lines = append(b.lines, l)
 	}
 	return nil
+}
+
+// quote returns enough of a text to recognize it in a message, within quotes.
+func quote(text string) string {
+	const columns = 76
+	return strconv.Quote(humanize.Shorten(strings.TrimSpace(text), columns))
 }
 
 // BaselineLine returns the line of a baseline that accepts exactly the given IDs, of which there
@@ -245,24 +282,39 @@ func (b baseline) write(path string, lines []string) error {
 	return safefile.Replace(path, []byte(b.text+strings.Join(lines, end)+end), perm)
 }
 
-// NoteStale adds a note that lists the IDs in the baseline that no finding has, unless only some of
-// the probes were run. It adds another note for each line of the baseline that has only the kind of
-// a failing finding, and not its whole ID.
+// NoteStale adds a note for each line of the baseline with IDs that no finding has. If only some of the
+// probes were run, that is to be expected. Such lines are then named only beside a violation that is not
+// accepted, because one of them may have been meant for it. Another note is for each ID that is only the
+// kind of a failing finding.
 func (s *Summary) NoteStale(c Config) {
-	stale := staleIDs(slices.Concat(c.Accepted, c.AcceptedFindings), func(id string) bool {
+	found := func(id string) bool {
 		// Two subjects are probed in two runs with one baseline. An ID of the other run is not
 		// stale.
 		ofOtherRun := s.Scenario.OtherSubject != "" && strings.HasSuffix(id, swappedSuffix) != c.Swapped
 		return ofOtherRun || slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(f.IDs(), id) })
-	})
+	}
 	for _, f := range s.Findings {
-		if f.Fails() && slices.Contains(stale, f.Kind) {
+		if f.Fails() && slices.Contains(slices.Concat(c.Accepted, c.AcceptedFindings), f.Kind) && !found(f.Kind) {
 			s.Notes = append(s.Notes, f.Kind+" in the baseline is a kind of bug, and accepts none; "+
 				"list the whole id, or update the baseline")
 		}
 	}
-	complete := !s.Interrupted && s.OutOfBudget == "" && s.Incomplete == "" && len(c.Only) == 0
-	if len(stale) > 0 && complete {
-		s.Notes = append(s.Notes, "in the baseline, but not found in this run: "+strings.Join(stale, ", "))
+	scope := ""
+	if s.Interrupted || s.OutOfBudget != "" || s.Incomplete != "" || len(c.Only) > 0 {
+		if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Grade == verdict.GradeViolation && !f.Accepted }) {
+			return
+		}
+		scope = " of the probes that ran"
+	}
+	for _, l := range c.baseline {
+		stale := filter(l.ids, func(id string) bool { return !slices.ContainsFunc(l.presentIDs(id), found) })
+		if len(stale) == 0 {
+			continue
+		}
+		note := l.place + " matches no finding" + scope + ": " + strings.Join(stale, ", ")
+		if len(stale) < len(l.ids) {
+			note = "part of " + note
+		}
+		s.Notes = append(s.Notes, note)
 	}
 }

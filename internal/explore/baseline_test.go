@@ -25,6 +25,24 @@ func writeBaseline(t *testing.T, text string) string {
 	return path
 }
 
+func readBaseline(t *testing.T, path string) (c explore.Config) {
+	t.Helper()
+	if err := c.ReadBaseline(path); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// notes returns the notes that NoteStale adds to s, without the folder of the baseline.
+func notes(t *testing.T, s explore.Summary, baseline string, only ...string) string {
+	t.Helper()
+	path := writeBaseline(t, baseline)
+	c := readBaseline(t, path)
+	c.Only = only
+	s.NoteStale(c)
+	return strings.ReplaceAll(strings.Join(s.Notes, "\n"), path, filepath.Base(path))
+}
+
 func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
 	const before = "# ours\r\n\n a/gone # see issue 7\na/known only"
 	path := writeBaseline(t, "\uFEFF"+before)
@@ -41,9 +59,9 @@ func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
 	if b, _ := os.ReadFile(path); string(b) != before+"\r\n# lockproof.baseline/v1\r\na/new covers b/new  # Two lines\r\n" {
 		t.Errorf("the file has %q", b)
 	}
-	exact, bare, err := explore.ReadBaseline(path)
-	if err != nil || !slices.Equal(exact, []string{"a/known", "a/new", "b/new"}) || !slices.Equal(bare, []string{"a/gone"}) {
-		t.Errorf("read %q and %q, %v", exact, bare, err)
+	c := readBaseline(t, path)
+	if !slices.Equal(c.Accepted, []string{"a/known", "a/new", "b/new"}) || !slices.Equal(c.AcceptedFindings, []string{"a/gone"}) {
+		t.Errorf("read %q and %q", c.Accepted, c.AcceptedFindings)
 	}
 }
 
@@ -56,24 +74,43 @@ func TestBaselineRejectsOtherFiles(t *testing.T) {
 	}
 }
 
-func TestBaselineStaleEntriesNeedAFullRun(t *testing.T) {
-	accepted := []string{"a/gone", "a/known"}
-	for _, c := range []struct {
-		only        []string
-		interrupted bool
-		incomplete  string
-		want        []string
-	}{
-		{want: []string{"in the baseline, but not found in this run: a/gone"}},
-		{only: []string{"release"}},
-		{interrupted: true},
-		{incomplete: "the run was stopped at its first violation"},
+func TestBaselineErrorsNameTheCause(t *testing.T) {
+	for text, want := range map[string]string{
+		"a/b only\nc/d onl":          `known.txt:2: want "ID", "ID only" or "ID covers ID2 ID3", with the IDs of findings, not "c/d onl"`,
+		"a/b covers c/d second-fa":   `known.txt:1: "second-fa" is not the ID of a finding, in "a/b covers c/d second-fa"`,
+		"#\x00\n\x00a\x00/\x00b\x00": "UTF-16 without a byte order mark",
+		"\xff\xfea\x00/\x00b":        "ends in the middle of a character",
+		"a/b \uFFFD\n":               `not "a/b`,
 	} {
-		s := &explore.Summary{Findings: []finding.Finding{{ID: "a/known"}}, Interrupted: c.interrupted, Incomplete: c.incomplete}
-		s.NoteStale(explore.Config{Accepted: accepted, Only: c.only})
-		if !slices.Equal(s.Notes, c.want) {
-			t.Errorf("%+v: notes %q", c, s.Notes)
+		if err := new(explore.Config).ReadBaseline(writeBaseline(t, text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
+	}
+}
+
+func TestBaselineStaleEntriesNeedAFullRun(t *testing.T) {
+	const baseline = "a/gone\n\na/known covers a/lost\n"
+	known := []finding.Finding{{ID: "a/known", Accepted: true}}
+	const want = "known.txt:1 matches no finding: a/gone\npart of known.txt:3 matches no finding: a/lost"
+	if got := notes(t, explore.Summary{Findings: known}, baseline); got != want {
+		t.Errorf("notes %q", got)
+	}
+	for _, got := range []string{
+		notes(t, explore.Summary{Findings: known}, baseline, "release"),
+		notes(t, explore.Summary{Findings: known, Interrupted: true}, baseline),
+		notes(t, explore.Summary{Findings: known, Incomplete: "the run was stopped"}, baseline),
+	} {
+		if got != "" {
+			t.Errorf("notes %q", got)
+		}
+	}
+}
+
+func TestBaselineThatIsCutShortIsNamedBesideAViolation(t *testing.T) {
+	s := explore.Summary{Findings: []finding.Finding{{ID: "release/late/two-holders:release/1"}}}
+	const want = "known.txt:2 matches no finding of the probes that ran: release/late/two-h"
+	if got := notes(t, s, "# ours\nrelease/late/two-h", "release"); got != want {
+		t.Errorf("notes %q", got)
 	}
 }
 
@@ -86,10 +123,8 @@ func TestBaselinesOfEarlierVersionsAcceptTheirFindings(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range []string{"testdata/baseline-912f6263.txt", "testdata/baseline-eb18968a.txt"} {
-		c := explore.Config{Only: []string{"hold/0"}}
-		if c.Accepted, c.AcceptedFindings, err = explore.ReadBaseline(path); err != nil {
-			t.Fatal(err)
-		}
+		c := readBaseline(t, path)
+		c.Only = []string{"hold/0"}
 		s, err := explore.Run(t.Context(), subject, scenario.Scenario{}, c)
 		if err != nil {
 			t.Fatal(err)
@@ -115,22 +150,22 @@ func TestBaselineUpgradesIDsAboveItsVersion(t *testing.T) {
 		"renewal/late/valid-answers:hold/0/pause:Put:swapped": "lock/any/wrong-validity:hold/0/pause:swapped",
 		"once+reuse/no-fault/valid-answers":                   "lock/any/wrong-validity:once",
 		"server/lost-write/valid-answers":                     "server/lost-write/wrong-validity",
-		"acquire/late/stuck:acquire/1/pause:Put":              "acquire/late/stuck:acquire/1/pause:Put acquire/late/stuck-waiter:acquire/1/pause:Put",
+		"acquire/late/stuck:acquire/1/pause:Put":              "acquire/late/stuck:acquire/1/pause:Put acquire/late/stuck-waiter:acquire/1/pause:Put lock/any/slow-waiter",
+		"release/any/blocked":                                 "release/any/blocked lock/any/slow-waiter",
+		"lock/any/overwrite:leader/crash:swapped":             "lock/any/overwrite:leader/crash:swapped lock/any/early-takeover:swapped",
 		"acquire/late/two-holders:a/b/lease-kept":             "acquire/late/two-holders:a/b/lease-kept",
 	} {
-		exact, bare, err := explore.ReadBaseline(writeBaseline(t, id+" only\n"+id+"\n# lockproof.baseline/v1\n"+id+" only\n"))
-		if err != nil || strings.Join(exact, " ") != want+" "+id || strings.Join(bare, " ") != want {
-			t.Errorf("%s: read %q and %q, %v; want %s", id, exact, bare, err, want)
+		c := readBaseline(t, writeBaseline(t, id+" only\n"+id+"\n# lockproof.baseline/v1\n"+id+" only\n"))
+		if strings.Join(c.Accepted, " ") != want+" "+id || strings.Join(c.AcceptedFindings, " ") != want {
+			t.Errorf("%s: read %q and %q; want %s", id, c.Accepted, c.AcceptedFindings, want)
 		}
 	}
 }
 
 func TestBaselineStuckIsStaleOnlyIfNoWaiterIsStuck(t *testing.T) {
-	exact, _, err := explore.ReadBaseline(writeBaseline(t, "a/b/stuck covers c/d/stuck e/f/stuck"))
-	s := &explore.Summary{Findings: []finding.Finding{{ID: "a/b/stuck"}, {ID: "c/d/stuck-waiter"}}}
-	s.NoteStale(explore.Config{Accepted: exact})
-	if want := []string{"in the baseline, but not found in this run: e/f/stuck"}; err != nil || !slices.Equal(s.Notes, want) {
-		t.Errorf("notes %q, %v", s.Notes, err)
+	s := explore.Summary{Findings: []finding.Finding{{ID: "a/b/stuck"}, {ID: "c/d/stuck-waiter"}}}
+	if got := notes(t, s, "a/b/stuck covers c/d/stuck e/f/stuck"); got != "part of known.txt:1 matches no finding: e/f/stuck" {
+		t.Errorf("notes %q", got)
 	}
 }
 
@@ -161,9 +196,9 @@ func TestBaselineOtherForms(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{utf16, strings.ReplaceAll(plain, "\n", "\r"), strings.ReplaceAll(plain, " ", "\u00a0\t")} {
-		exact, bare, err := explore.ReadBaseline(writeBaseline(t, text))
-		if err != nil || !slices.Equal(exact, []string{"a/b"}) || !slices.Equal(bare, []string{"c/d"}) {
-			t.Errorf("%q: read %q and %q, %v", text, exact, bare, err)
+		c := readBaseline(t, writeBaseline(t, text))
+		if !slices.Equal(c.Accepted, []string{"a/b"}) || !slices.Equal(c.AcceptedFindings, []string{"c/d"}) {
+			t.Errorf("%q: read %q and %q", text, c.Accepted, c.AcceptedFindings)
 		}
 	}
 }

@@ -17,6 +17,14 @@ var formerSymptoms = map[verdict.SymptomKind]verdict.SymptomKind{
 	"lease-kept":    verdict.EarlyLoss,
 }
 
+// splitSymptoms maps a symptom to those that it may also mean in a baseline without a version. None of them is
+// graver than it, so accepting them hides nothing graver than the line accepts.
+var splitSymptoms = map[verdict.SymptomKind][]verdict.SymptomKind{
+	verdict.Stuck:     {verdict.StuckWaiter, verdict.SlowWaiter},
+	verdict.Blocked:   {verdict.SlowWaiter},
+	verdict.Overwrite: {verdict.EarlyTakeover},
+}
+
 // A parsedID has the parts of an ID such as "release/late/two-holders:release/1/pause:Get,Delete".
 type parsedID struct {
 	workload.Mechanism
@@ -44,23 +52,26 @@ func (p parsedID) String() string {
 	return id
 }
 
-// upgradeIDs returns the present IDs of the failures that the IDs of a baseline without a version stand for.
-func upgradeIDs(ids []string) (upgraded []string) {
-	for _, id := range ids {
-		upgraded = append(upgraded, renameID(id))
-		if waiter, ok := stuckWaiterID(id); ok {
-			upgraded = append(upgraded, waiter)
-		}
+// upgradeID returns the present IDs of the failures that an ID without a version may stand for.
+func upgradeID(id string) []string {
+	p, ok := parseID(id)
+	if !ok {
+		return []string{id}
 	}
-	return upgraded
+	ids := []string{p.renamed().String()}
+	for _, symptom := range splitSymptoms[p.Symptom] {
+		ids = append(ids, p.splitOff(symptom).String())
+	}
+	return ids
 }
 
-// renameID replaces a former symptom in id.
-func renameID(id string) string {
-	p, ok := parseID(id)
-	if p.Symptom = formerSymptoms[p.Symptom]; !ok || p.Symptom == "" {
-		return id
+// renamed returns p with the present name of its symptom.
+func (p parsedID) renamed() parsedID {
+	present, ok := formerSymptoms[p.Symptom]
+	if !ok {
+		return p
 	}
+	p.Symptom = present
 	if p.Trigger == workload.NoFault && len(p.place) == 0 && p.Symptom == verdict.WrongValidity {
 		p.place = []string{strings.TrimSuffix(p.Call, workload.ReuseSuffix)} // the call stood for the probe
 	}
@@ -68,27 +79,15 @@ func renameID(id string) string {
 	if p.Symptom == verdict.WrongValidity && len(p.place) > 0 {
 		p.Call, p.Trigger, p.place = workload.LockCall, workload.AnyFault, p.place[:1]
 	}
-	return p.String()
+	return p
 }
 
-// stuckWaiterID returns the ID that the failure with the symptom Stuck has if only one waiter is stuck.
-// Without a version, "stuck" may mean either. Accepting both hides nothing graver than the line accepts.
-func stuckWaiterID(id string) (waiter string, ok bool) {
-	p, ok := parseID(id)
-	if !ok || p.Symptom != verdict.Stuck {
-		return "", false
+// splitOff returns the ID that the failure p has if it now has the given symptom, which is one of splitSymptoms.
+func (p parsedID) splitOff(symptom verdict.SymptomKind) parsedID {
+	p.Symptom = symptom
+	// The others are warnings, which are blamed on the whole lock, and whose IDs have no place.
+	if symptom != verdict.StuckWaiter {
+		p.Call, p.Trigger, p.place = workload.LockCall, workload.AnyFault, nil
 	}
-	p.Symptom = verdict.StuckWaiter
-	return p.String(), true
-}
-
-// staleIDs returns the listed IDs that were not found. A pair that upgradeIDs makes of one ID counts as that ID.
-func staleIDs(listed []string, found func(id string) bool) []string {
-	stale := distinct(filter(listed, func(id string) bool { return !found(id) }))
-	for _, stuck := range listed {
-		if waiter, ok := stuckWaiterID(stuck); ok && slices.Contains(listed, waiter) {
-			stale = filter(stale, func(id string) bool { return id != waiter && (id != stuck || !found(waiter)) })
-		}
-	}
-	return stale
+	return p
 }

@@ -62,7 +62,8 @@ func TestBudget(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				config := explore.Config{Budget: c.budget, Accepted: []string{"work/gone/task-lost"}}
+				config := readBaseline(t, writeBaseline(t, "work/gone/task-lost only"))
+				config.Budget = c.budget
 				s, err := explore.RunWorkload(t.Context(), c.queue, subjects.Subject{}, scenario.Scenario{}, config)
 				if err != nil {
 					t.Fatal(err)
@@ -73,8 +74,8 @@ func TestBudget(t *testing.T) {
 					t.Errorf("after %s (interrupted: %t): %q", s.Wall, s.Interrupted, s.OutOfBudget)
 				}
 				s.NoteStale(config)
-				stale := slices.ContainsFunc(s.Notes, func(note string) bool { return strings.Contains(note, "not found in this run") })
-				if stale == cut {
+				stale := slices.ContainsFunc(s.Notes, func(note string) bool { return strings.Contains(note, "matches no finding") })
+				if stale != (!cut || c.verdict == verdict.Violation) {
 					t.Errorf("notes: %q", s.Notes)
 				}
 			})

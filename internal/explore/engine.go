@@ -34,6 +34,8 @@ type Config struct {
 	// AcceptedFindings lists bare IDs. Each accepts the whole finding that a run without a baseline
 	// would report with that ID.
 	AcceptedFindings []string
+	// baseline has the lines from which ReadBaseline has taken those IDs.
+	baseline []baselineLine
 	// Swapped marks the second run of two subjects, in which the subjects have changed places. The
 	// IDs of its findings end in ":swapped", so that a known bug of one subject does not hide the
 	// same bug in the other.

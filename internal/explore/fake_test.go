@@ -133,10 +133,7 @@ func updateBaseline(t *testing.T, s *explore.Summary) (lines, ids []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ids, _, err = explore.ReadBaseline(path); err != nil {
-		t.Fatal(err)
-	}
-	return lines, ids
+	return lines, readBaseline(t, path).Accepted
 }
 
 // baselineOf returns the IDs that --update-baseline writes for s.

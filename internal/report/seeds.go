@@ -218,7 +218,7 @@ func (v *view) addProperties(properties []verdict.Property) {
 		}
 	}
 	if promises > 0 {
-		held.add("promises", humanize.Count(promises)+" of the lock's own; the report names them")
+		held.add("promises", humanize.Count(promises)+" of the lock's own")
 	}
 	v.Tables = append(v.Tables, others, held)
 }

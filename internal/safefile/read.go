@@ -2,6 +2,7 @@ package safefile
 
 import (
 	"bufio"
+	"compress/flate"
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
@@ -107,12 +108,23 @@ const (
 // ErrExpansion is the error of a reader from Gunzip for data that expands too much.
 var ErrExpansion = fmt.Errorf("gzip data expands more than %d times; if you trust it, decompress it first", maxExpansion)
 
+// explainGzip names the cause of an error of package gzip.
+func explainGzip(err error) error {
+	switch _, corrupt := errors.AsType[flate.CorruptInputError](err); {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("truncated: the gzip data ends too soon")
+	case corrupt, errors.Is(err, gzip.ErrChecksum), errors.Is(err, gzip.ErrHeader):
+		return fmt.Errorf("the gzip data is damaged: %w", err)
+	}
+	return err
+}
+
 // Gunzip is gzip.NewReader for untrusted data; see ErrExpansion.
 func Gunzip(r io.Reader) (io.Reader, error) {
 	in := &countingReader{r: r}
 	z, err := gzip.NewReader(in)
 	if err != nil {
-		return nil, err
+		return nil, explainGzip(err)
 	}
 	return &boundedGzip{in: in, out: &countingReader{r: z}}, nil
 }
@@ -123,7 +135,8 @@ func (g *boundedGzip) Read(b []byte) (int, error) {
 	if g.out.n > expansionAllowance+maxExpansion*g.in.n {
 		return 0, ErrExpansion
 	}
-	return g.out.Read(b)
+	n, err := g.out.Read(b)
+	return n, explainGzip(err)
 }
 
 type countingReader struct {

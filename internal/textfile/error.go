@@ -19,6 +19,8 @@ type Error struct {
 	Line int
 	// Field is the path to the value, such as "promises.tokens". It is empty if no field is at fault.
 	Field string
+	// Syntax reports that the text is not JSON at all.
+	Syntax bool
 	// CutShort reports that the text ends inside a value.
 	CutShort bool
 
@@ -36,6 +38,7 @@ func explain(text []byte, err error) error {
 	var offset int64
 	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		offset = syntax.ByteOffset
+		e.Syntax = true
 		e.CutShort = errors.Is(err, io.ErrUnexpectedEOF)
 		switch {
 		case e.CutShort:
@@ -52,6 +55,10 @@ func explain(text []byte, err error) error {
 		switch {
 		case errors.Is(err, json.ErrUnknownName):
 			e.message = fmt.Sprintf("unknown field %q", e.Field)
+		case errors.Is(err, errNull) && e.Field == "":
+			e.message = "the JSON must be an object, not null"
+		case errors.Is(err, errNull):
+			e.message = e.Field + " needs a value, and cannot be null"
 		case wrongKind(meaning):
 			e.message = fmt.Sprintf("%s must be %s, not %s", cmp.Or(e.Field, "the JSON"),
 				kindNames[kindOf(meaning.GoType)], kindNames[meaning.JSONKind])

@@ -24,10 +24,14 @@ var (
 	allFields = json.JoinOptions(someFields, json.RejectUnknownMembers(true))
 )
 
-// Unmarshal decodes one JSON value. A field that is null counts as left out, and an integer may be
-// written as 1200.0 or 1.2e3. Unknown and repeated names are errors. An error in text is an [*Error].
+// Unmarshal decodes one JSON value. A field that is null counts as left out, unless it has the tag
+// null:"refused". An integer may be written as 1200.0 or 1.2e3. Unknown and repeated names are errors.
+// An error in text is an [*Error].
 func Unmarshal(text []byte, into any) error {
-	return explain(text, json.Unmarshal(text, into, allFields))
+	if err := json.Unmarshal(text, into, allFields); err != nil {
+		return explain(text, err)
+	}
+	return explain(text, checkNulls(text, reflect.TypeOf(into)))
 }
 
 // Peek is like [Unmarshal], but ignores unknown names. Use it to read a file's version first, so that a
@@ -42,7 +46,7 @@ func unmarshalValue(dec *jsontext.Decoder, into any) error {
 	case jsontext.KindNull:
 		// Anywhere but in a field, null would silently become a zero.
 		if parent, _ := dec.StackIndex(dec.StackDepth()); parent != jsontext.KindBeginObject {
-			return errors.New("null is allowed only as the value of a field")
+			return errNull
 		}
 		return dec.SkipValue()
 	case jsontext.KindNumber:

@@ -44,7 +44,7 @@ func TestUnmarshalErrors(t *testing.T) {
 		`"large":1e999999999`:            "may have been rounded",
 		`"small":"1"`:                    "small must be a number, not a string",
 		`"inner":{"some_names":true}`:    "inner.some_names must be a list, not a boolean",
-		`"some_names":["a",null]`:        "some_names.1: null is allowed only",
+		`"some_names":["a",null]`:        "some_names.1 needs a value, and cannot be null",
 		`"someNames":[]`:                 `unknown field "someNames"`,
 		`"other":null`:                   `unknown field "other"`,
 		`"small":null,"Small":1`:         `duplicate field "Small"`,

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -31,7 +30,7 @@ func Main(root *cobra.Command, args []string) int {
 		code, err = runChild(self, os.Args[1:])
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, root.Name()+":", ErrorLine(err))
+		PrintMessage(os.Stderr, root.Name(), ErrorLine(err))
 		return exitCannotRun
 	}
 	return code

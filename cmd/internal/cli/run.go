@@ -45,7 +45,7 @@ func runContext(ctx context.Context, root *cobra.Command, args []string, stdout,
 	}
 	status.Stop()
 	for _, note := range notes {
-		fmt.Fprintln(stderr, root.Name()+":", Line(note))
+		PrintMessage(stderr, root.Name(), Line(note))
 	}
 	if h, ok := errors.AsType[*HandOverError](err); ok {
 		err = h.exec(append([]string{root.Name()}, args...)...)
@@ -62,7 +62,7 @@ func runContext(ctx context.Context, root *cobra.Command, args []string, stdout,
 		fmt.Fprintln(stderr, root.Name()+": interrupted before there was a result")
 		return exitInterrupted
 	}
-	fmt.Fprintln(stderr, root.Name()+":", ErrorText(err))
+	PrintMessage(stderr, root.Name(), ErrorText(err))
 	return exitCannotRun
 }
 

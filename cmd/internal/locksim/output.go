@@ -195,11 +195,12 @@ func (o *output) conclude(sections []report.Section) error {
 	o.addError(o.files.Close())
 	for _, p := range sections {
 		if p.NotRun != nil && !p.NotRun.Interrupted {
-			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, cli.ErrorText(p.NotRun.Err))
+			what := fmt.Sprintf("%s on %s could not be run: ", p.NotRun.Subject, p.NotRun.Backend)
+			cli.PrintMessage(o.stderr, "locksim", what+cli.ErrorText(p.NotRun.Err))
 		}
 	}
 	for _, e := range o.errs {
-		fmt.Fprintln(o.stderr, "locksim:", e)
+		cli.PrintMessage(o.stderr, "locksim", e)
 	}
 	if code := report.ExitCode(o.errs, sections...); code != exitOK {
 		return cli.ExitError(code)

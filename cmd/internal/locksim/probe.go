@@ -195,7 +195,8 @@ func (f *probeFlags) config() (c explore.Config, err error) {
 	if f.baseline == "" {
 		return c, nil
 	}
-	switch c.Accepted, c.AcceptedFindings, err = explore.ReadBaseline(f.baseline); {
+	err = c.ReadBaseline(f.baseline)
+	switch {
 	case errors.Is(err, fs.ErrNotExist) && !f.updateBaseline:
 		return c, fmt.Errorf("--baseline: %w\nlocksim probe --update-baseline creates it", err)
 	case errors.Is(err, fs.ErrNotExist):

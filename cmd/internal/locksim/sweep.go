@@ -318,7 +318,7 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	}
 	host, _ := os.Hostname() // it only labels messages
 	w := &fleet.Worker{Sweep: remote, Name: cmp.Or(host, "worker") + "-" + strconv.Itoa(os.Getpid())}
-	w.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", cli.Line(line)) }
+	w.Log = func(line string) { cli.PrintMessage(cmd.ErrOrStderr(), "locksim", cli.Line(line)) }
 	stage := cli.StatusOf(ctx).Begin("working", cli.Progress{What: "joining sweep " + remote.Name})
 	defer stage.End()
 	// A worker cannot know how much of the sweep will fall to it, so it promises no time.

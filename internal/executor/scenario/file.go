@@ -27,6 +27,9 @@ func Decode(file []byte) (Scenario, error) {
 		Schema string `json:"schema"`
 	}
 	if err := textfile.Peek(text, &head); err != nil {
+		if damage := textfile.Damage(text); damage != nil {
+			return Scenario{}, fmt.Errorf("scenario: %w", damage)
+		}
 		return Scenario{}, lineError(err)
 	}
 	if head.Schema != Schema {

@@ -26,10 +26,10 @@ type Prologue struct {
 	// HoldAt is the true time at which c0 is expected to begin the long hold. The hold may begin
 	// later, for example because the clients' processes are slow to start. The run then postpones
 	// every fault of its plan by the same amount, and its result has a scenario with the new times.
-	HoldAt Duration `json:"hold_at"`
+	HoldAt Duration `json:"hold_at" null:"refused"`
 	// HoldFor is the length of the long hold, including the time for which c0 is cut off. c0 stops
 	// using the lock earlier if its lease ends. The fault that cuts c0 off is in Scenario.Plan.
-	HoldFor Duration `json:"hold_for"`
+	HoldFor Duration `json:"hold_for" null:"refused"`
 	// ReleaseFor is the length of a time without faults after the long hold. If the lease of c0 has
 	// ended, c0 waits for up to this long until another client has the lock, and only then releases.
 	// That tests that a late release does not free the lock of the next holder. If ReleaseFor is

@@ -36,18 +36,18 @@ type Scenario struct {
 	// history.KindRandom. For a probe, package workload/registry sets Kind.
 	Kind history.Kind `json:"kind,omitzero"`
 	// Subject is the name of the lock under test.
-	Subject string `json:"subject"`
+	Subject string `json:"subject" null:"refused"`
 	// OtherSubject, if not empty, names a second lock. The odd-numbered clients (c1, c3 and so on)
 	// then run OtherSubject instead of Subject.
 	OtherSubject string `json:"other_subject,omitempty"`
 	// Backend is the name of the store: BackendSim, or the name of a backend.Kind.
-	Backend string `json:"backend"`
+	Backend string `json:"backend" null:"refused"`
 	// Seed determines all random choices of the run.
-	Seed uint64 `json:"seed"`
+	Seed uint64 `json:"seed" null:"refused"`
 	// Clients is the number of clients.
-	Clients int `json:"clients"`
+	Clients int `json:"clients" null:"refused"`
 	// Locks is the number of distinct locks that the clients use.
-	Locks int `json:"locks"`
+	Locks int `json:"locks" null:"refused"`
 	// AskedFor has the numbers of clients and locks that the user asked for. It is nil unless Draw
 	// has made this a large run, as Draw does for some seeds (see crowds.go). In a large run,
 	// Clients and Locks may exceed what the user asked for.
@@ -56,16 +56,16 @@ type Scenario struct {
 	Processes bool `json:"processes,omitempty"`
 
 	// TTL is how long a lease lasts without a renewal.
-	TTL Duration `json:"ttl"`
+	TTL Duration `json:"ttl" null:"refused"`
 	// RenewEvery is the interval at which a holder renews its lease.
-	RenewEvery Duration `json:"renew_every"`
+	RenewEvery Duration `json:"renew_every" null:"refused"`
 	// PollEvery is the interval at which a waiting client checks whether the lock is free.
-	PollEvery Duration `json:"poll_every"`
+	PollEvery Duration `json:"poll_every" null:"refused"`
 	// RequestTimeout is how long a client waits for the reply to one request.
-	RequestTimeout Duration `json:"request_timeout"`
+	RequestTimeout Duration `json:"request_timeout" null:"refused"`
 	// MaxClockDriftPPM is the error in the rate of a client's clock that the lock must tolerate, in
 	// parts per million.
-	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm"`
+	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm" null:"refused"`
 	// Leases, if not empty, gives each client its own values for TTL, RenewEvery, PollEvery and
 	// RequestTimeout. The Scenario's fields with those names are then only upper bounds.
 	Leases []LeaseSettings `json:"leases,omitempty"`
@@ -83,17 +83,17 @@ type Scenario struct {
 	Prologue *Prologue `json:"prologue,omitempty"`
 	// Duration is the length of the safety phase, in which the random faults are injected. That
 	// phase follows the prologue.
-	Duration Duration `json:"duration"`
+	Duration Duration `json:"duration" null:"refused"`
 	// LivenessTTLs is the length of the liveness phase, as a multiple of TTL. That phase follows
 	// the safety phase and has no faults, so the lock must make progress in it. A slow simulated
 	// network lengthens it; see oracle.Guarantees.SlowNetwork.
-	LivenessTTLs int `json:"liveness_ttls"`
+	LivenessTTLs int `json:"liveness_ttls" null:"refused"`
 
 	// Strict makes a limitation fail a random run. For a probe, Probe.Strict is used instead.
 	Strict bool `json:"strict,omitempty"`
 
 	// Workload describes what the clients do in a random run.
-	Workload Workload `json:"workload"`
+	Workload Workload `json:"workload" null:"refused"`
 
 	// World is the run's variant, which selects how the simulated store and network behave. If it is
 	// nil, WithVariant draws it from the seed. It must be nil for a real backend.
@@ -271,17 +271,17 @@ func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
 
 // Size is the number of clients and the number of locks in a run.
 type Size struct {
-	Clients int `json:"clients"`
-	Locks   int `json:"locks"`
+	Clients int `json:"clients" null:"refused"`
+	Locks   int `json:"locks" null:"refused"`
 }
 
 // LeaseSettings are the settings of one client. Each field means the same as the Scenario field
 // with the same name, and should not exceed that field.
 type LeaseSettings struct {
-	TTL            Duration `json:"ttl"`
-	RenewEvery     Duration `json:"renew_every"`
-	PollEvery      Duration `json:"poll_every"`
-	RequestTimeout Duration `json:"request_timeout"`
+	TTL            Duration `json:"ttl" null:"refused"`
+	RenewEvery     Duration `json:"renew_every" null:"refused"`
+	PollEvery      Duration `json:"poll_every" null:"refused"`
+	RequestTimeout Duration `json:"request_timeout" null:"refused"`
 }
 
 // ChangedWorkload returns the settings in which s.Workload differs from the workload that

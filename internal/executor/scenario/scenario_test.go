@@ -197,7 +197,9 @@ func TestDecodeErrors(t *testing.T) {
 		"truncated":       {string(whole[:len(whole)/2]), "not valid JSON"},
 		"not JSON":        {"seed: 1\n", "not valid JSON"},
 		"an array":        {"[]", "must be an object, not a list"},
-		"null":            {"null", "null is allowed only"},
+		"null":            {"null", "must be an object, not null"},
+		"UTF-16, no mark": {"{\x00}\x00", "UTF-16 without a byte order mark"},
+		"half a letter":   {"\xff\xfe{\x00}", "ends in the middle of a character"},
 		"repeated field":  {edited(`"kind"`, `"schema": "x", "kind"`), `line 3: duplicate field "schema"`},
 		"rounded seed":    {edited(`"seed": 3`, `"seed": 1.2345678901234567e+18`), "may have been rounded"},
 		"no schema":       {"{}", `schema ""`},
@@ -213,6 +215,20 @@ func TestDecodeErrors(t *testing.T) {
 		_, err := scenario.Decode([]byte(c.text))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: error %v, want one with %q", name, err, c.want)
+		}
+	}
+}
+
+func TestDecodeRefusesNullForARequiredField(t *testing.T) {
+	file, err := fixture.Draw(t, fixture.Short(t, reference.Name, "all"), 3).Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range strings.Fields(`subject backend seed clients locks ttl renew_every poll_every request_timeout
+		max_clock_drift_ppm duration liveness_ttls hold_max think_max effect_every`) {
+		text := regexp.MustCompile(`("`+name+`": )("[^"]*"|\d+)`).ReplaceAll(file, []byte("${1}null"))
+		if _, err := scenario.Decode(text); err == nil || !strings.Contains(err.Error(), name+" needs a value") {
+			t.Errorf("%s: error %v", name, err)
 		}
 	}
 }

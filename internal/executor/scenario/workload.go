@@ -21,10 +21,10 @@ import (
 type Workload struct {
 	// HoldMax is the longest time for which a client holds the lock in an ordinary turn. The actual
 	// time is drawn for each turn.
-	HoldMax Duration `json:"hold_max"`
+	HoldMax Duration `json:"hold_max" null:"refused"`
 	// ThinkMax is the longest time for which a client sleeps before a turn. The actual time is
 	// drawn for each turn.
-	ThinkMax Duration `json:"think_max"`
+	ThinkMax Duration `json:"think_max" null:"refused"`
 	// Try is the probability that an acquire is a try, which does not wait if the lock is held.
 	Try uint64 `json:"try_permille"`
 	// GiveUp is the probability that the context of a waiting acquire is canceled after a while.
@@ -80,7 +80,7 @@ type Workload struct {
 	Downgrade uint64 `json:"downgrade_permille,omitempty"`
 	// EffectEvery is the approximate interval between a holder's accesses to the resource. (The name
 	// has nothing to do with the effect of a fault.)
-	EffectEvery Duration `json:"effect_every"`
+	EffectEvery Duration `json:"effect_every" null:"refused"`
 }
 
 // validate returns an error if a duration or a probability is out of range.

@@ -15,7 +15,7 @@ import (
 type Probe struct {
 	// Script is the name of a hand-written script, such as "hold", or of a Sequence, such as
 	// "A.acquire+A.release".
-	Script string `json:"script"`
+	Script string `json:"script" null:"refused"`
 	// Race, if set, is the text of a race file, which has all calls and faults of the probe. Script is then
 	// only the name of the race.
 	Race string `json:"race,omitempty"`
@@ -51,11 +51,11 @@ type Second struct {
 	// Index is used in the probe's name, and says which request the second fault hits. The first
 	// fault may make the victim send additional requests, such as retries. Those that are probed are
 	// numbered from 1, and Index is such a number. It is 0 in CutOff.
-	Index int `json:"index"`
+	Index int `json:"index" null:"refused"`
 	// Fault is the second fault itself. Fault.Trigger selects the request at which it fires; Index
 	// plays no part in that. Like the trigger of the first fault, this trigger counts requests from
 	// the start of the step.
-	Fault fault.Fault `json:"fault"`
+	Fault fault.Fault `json:"fault" null:"refused"`
 	// Reaction is what the clients do while the second fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
 }
@@ -78,7 +78,7 @@ type Point struct {
 	// Several scripts may have a step called "release", but the names of their probes must differ.
 	// So only the first such script to be planned uses "release". For each of the others, Step is
 	// the name of the script.
-	Step string `json:"step"`
+	Step string `json:"step" null:"refused"`
 	// Index is the position of the request in the step, from 1, as seen in a run without faults. It
 	// is 0 for a fault that begins with the step, and not at a request.
 	Index int `json:"index,omitempty"`
