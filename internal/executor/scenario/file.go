@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +23,9 @@ func Decode(file []byte) (Scenario, error) {
 	text, err := textfile.Text(file)
 	if err != nil {
 		return Scenario{}, fmt.Errorf("scenario: %w", err)
+	}
+	if len(bytes.TrimSpace(text)) == 0 {
+		return Scenario{}, errors.New("scenario: the file is empty")
 	}
 	var head struct {
 		Schema string `json:"schema"`

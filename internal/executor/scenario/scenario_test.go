@@ -193,7 +193,8 @@ func TestDecodeErrors(t *testing.T) {
 		return text
 	}
 	for name, c := range map[string]struct{ text, want string }{
-		"empty":           {"", "not valid JSON"},
+		"empty":           {" \n", "the file is empty"},
+		"misspelled kind": {edited(`"kind": "random"`, `"kind": "Random"`), `kind "Random" must be "random"`},
 		"truncated":       {string(whole[:len(whole)/2]), "not valid JSON"},
 		"not JSON":        {"seed: 1\n", "not valid JSON"},
 		"an array":        {"[]", "must be an object, not a list"},

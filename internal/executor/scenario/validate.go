@@ -150,7 +150,7 @@ func (s Scenario) validateProbe() error {
 	case !s.Kind.IsProbe():
 		return nil
 	case s.Probe == nil:
-		return fmt.Errorf("kind %q is not %q, so the scenario needs a probe", s.Kind, history.KindRandom)
+		return fmt.Errorf("kind %q must be %q, or else the scenario needs a probe", s.Kind, history.KindRandom)
 	case slices.Contains(builtIn, s.Kind) && s.Kind != s.impliedProbeKind():
 		return fmt.Errorf("kind %q contradicts the subject, whose probes are of kind %q", s.Kind, s.impliedProbeKind())
 	case s.Application != nil:
