@@ -58,3 +58,20 @@ func testMyLock(t *testing.T) {
 func Example() {
 	_ = testMyLock // go test calls a test with its *testing.T, which an example does not have
 }
+
+// testLateRelease is a regression test. In your package, call it TestLateRelease.
+func testLateRelease(t *testing.T) {
+	locktest.Replay(t, myLock, "testdata/late-release.race")
+}
+
+// This example keeps a race as a test. The file has these steps:
+//
+//	A acquire
+//	A start release
+//	hold A every write as delete
+//	B acquire
+//	deliver delete
+//	C try -> refused
+func ExampleReplay() {
+	_ = testLateRelease // go test calls a test with its *testing.T, which an example does not have
+}

@@ -58,6 +58,9 @@ func runLiveChild(t *testing.T, role string) {
 	case "library-simulated":
 		spec.RealServer = true
 		locktest.Run(t, spec, locktest.Faults("none"))
+	case "library-race":
+		spec.RealServer = true
+		locktest.Replay(t, spec, lateRelease)
 	case "live-program":
 		spec.RealServer = true
 		program := subjects.Subject{Spec: spec, Program: &subjects.Program{Command: []string{"./no-such-program"}}}

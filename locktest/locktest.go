@@ -26,7 +26,8 @@
 //
 // To test an unmodified client library, which needs a real server, see [On]. Package
 // testbed provides the servers; locktest itself links no SDK. To test a lock in another language,
-// see [RunProgram]. To test a new store for package lock, see [Backend].
+// see [RunProgram]. To test a new store for package lock, see [Backend]. To keep one race
+// as a regression test, see [Replay].
 //
 // The package adds these flags to the test binary:
 //
@@ -133,6 +134,14 @@ func (c *config) apply(t *testing.T, options []Option) {
 	if c.backend != nil && c.backend.Notice() != "" {
 		t.Log(c.backend.Notice())
 	}
+}
+
+// backends returns the test's backend, unless that is the simulator.
+func (c *config) backends() []backend.Kind {
+	if c.backend == nil {
+		return nil
+	}
+	return []backend.Kind{*c.backend}
 }
 
 // needsServer is a test that fails where a missing server would skip it, because go test prints "ok"

@@ -12,7 +12,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// An Option configures [Run] or [RunProgram]. A value that is out of range fails the test.
+// An Option configures a test. A value that is out of range fails the test. [Replay] and [ReplayProgram] take
+// only [On], [OnServer] and [Settings].
 type Option func(*config)
 
 // config is the result of a test's options.
@@ -45,6 +46,9 @@ type config struct {
 	// It leaves shared mode to the random runs, because the scripts with readers test the lock more than the store.
 	ofStore bool
 
+	// ofRace is set by Replay and ReplayProgram.
+	ofRace bool
+
 	// err is the error of the first invalid option.
 	err error
 }
@@ -54,13 +58,22 @@ func edit(f func(*scenario.Scenario)) Option {
 	return func(c *config) { c.edits = append(c.edits, f) }
 }
 
-// positive returns option if the argument of the option with that name is positive, and otherwise an
-// option that fails the test.
+// ofSearch returns option, which has the given name, as one that a race refuses.
+func ofSearch(name string, option Option) Option {
+	return func(c *config) {
+		if c.ofRace {
+			invalid("%s does not apply to a race, which takes only On, OnServer and Settings", name)(c)
+		}
+		option(c)
+	}
+}
+
+// positive is like ofSearch, but returns an option that fails the test unless argument is positive.
 func positive[T int | time.Duration](name string, argument T, option Option) Option {
 	if argument <= 0 {
 		return invalid("%s: %v is not positive", name, argument)
 	}
-	return option
+	return ofSearch(name, option)
 }
 
 // invalid returns an option that fails the test with a message.
@@ -91,17 +104,17 @@ func Budget(d time.Duration) Option {
 // the flag --faults of locksim: "all", "none", groups such as "clock", or kinds such as
 // "lose-reply", separated by commas. The argument "probe" selects the probes. The default is
 // probe, none, all, and each group.
-func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
+func Faults(lists ...string) Option { return ofSearch("Faults", func(c *config) { c.faults = lists }) }
 
 // Baseline accepts the findings of probes that the file lists, one per line, so that only new ones
 // fail the test. An ID alone accepts its whole finding. For each new finding, the test logs a line
 // that accepts just the failures that were seen. The baseline does not affect the subtests with
 // random faults.
-func Baseline(path string) Option { return func(c *config) { c.baseline = path } }
+func Baseline(path string) Option { return ofSearch("Baseline", func(c *config) { c.baseline = path }) }
 
 // FailFast ends the test at its first failure: the probes stop once a violation is confirmed, and no further
 // subtest starts. go test -failfast has the same effect.
-func FailFast() Option { return func(c *config) { c.failFast = true } }
+func FailFast() Option { return ofSearch("FailFast", func(c *config) { c.failFast = true }) }
 
 // On runs the lock in real time on a backend, instead of in the simulator. That is the only way to
 // test an unmodified client library or a program.
@@ -191,13 +204,13 @@ func Liveness(ttls int) Option {
 // time for which it waits ("thinks") before its next acquire. The actual times are drawn for each
 // turn. An argument that is zero keeps its default, which follows from the TTL.
 func Turns(hold, think time.Duration) Option {
-	return func(c *config) {
+	return ofSearch("Turns", func(c *config) {
 		c.holdGiven = c.holdGiven || hold != 0
 		c.workloadEdits = append(c.workloadEdits, func(w *scenario.Workload) {
 			w.HoldMax = cmp.Or(scenario.Duration(hold), w.HoldMax)
 			w.ThinkMax = cmp.Or(scenario.Duration(think), w.ThinkMax)
 		})
-	}
+	})
 }
 
 // Workload changes one setting of what the clients of a random run do. It takes the names and
@@ -212,12 +225,12 @@ func Workload(name, value string) Option {
 	if err := settings[i].Set(new(scenario.Workload), value); err != nil {
 		return invalid("Workload %s: %w", name, err)
 	}
-	return func(c *config) {
+	return ofSearch("Workload", func(c *config) {
 		c.holdGiven = c.holdGiven || name == "hold"
 		c.workloadEdits = append(c.workloadEdits, func(w *scenario.Workload) {
 			_ = settings[i].Set(w, value) // the value was accepted above
 		})
-	}
+	})
 }
 
 // Plan gives every random run these faults, instead of faults that are drawn from its seed. The
@@ -230,11 +243,11 @@ func Plan(plan fault.Plan) Option {
 	if len(plan) == 0 {
 		return invalid(`Plan: the plan is empty; for runs without faults, use Faults("none")`)
 	}
-	return func(c *config) {
+	return ofSearch("Plan", func(c *config) {
 		if c.planGiven {
 			invalid("Plan is given twice, so the faults of the first would never fire; join the plans")(c)
 		}
 		c.planGiven = true
 		edit(func(s *scenario.Scenario) { s.Plan = plan })(c)
-	}
+	})
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/limiter"
@@ -26,15 +25,13 @@ func (c *config) probe(ctx context.Context, t *testing.T, subject subjects.Subje
 	t.Helper()
 	var told []finding.Finding
 	config := explore.Config{
+		Backends: c.backends(),
 		FailFast: c.failFast,
 		Notify:   func(message string) { printProgress(t, "\n"+humanize.Wrap(message, logWidth)) },
 		Found: func(f finding.Finding) {
 			tell(t, f)
 			told = append(told, f)
 		},
-	}
-	if c.backend != nil {
-		config.Backends = []backend.Kind{*c.backend}
 	}
 	if *probeFlag != "" {
 		config.Only = []string{*probeFlag}

@@ -75,7 +75,9 @@ func shrink(ctx context.Context, t *testing.T, subject subjects.Subject, r *exec
 // rerunOf returns the Section.Rerun for the runs of t.
 func rerunOf(t *testing.T) func(*executor.Result) string {
 	return func(r *executor.Result) string {
-		if p := r.Scenario.Probe; p != nil {
+		if p := r.Scenario.Probe; p != nil && p.Race != "" {
+			return testCommand(t)
+		} else if p != nil {
 			return testCommand(t) + " -locktest.probe=" + p.Name()
 		}
 		return fmt.Sprintf("%s -locktest.seed=%d", testCommand(t), *cmp.Or(r.Scenario.ShrunkFrom, &r.Scenario.Seed))

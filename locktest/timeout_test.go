@@ -47,6 +47,7 @@ func TestEndsBeforeTimeout(t *testing.T) {
 		"endless live run": {"--- FAIL: TestChild/none", "cut short; use -timeout 2h10m", "not run; "},
 		"endless probes":   {"--- FAIL: TestChild/probe", "UNKNOWN", "interrupted", "cut short" + advice, "not run" + advice},
 		"endless contract": {"--- FAIL: TestChild/contract", advice},
+		"endless race":     {"UNKNOWN", "cut short" + advice},
 		"two tests":        {"--- FAIL: TestChild/second/none", "not run" + advice},
 	} {
 		t.Run(role, func(t *testing.T) {
