@@ -72,7 +72,7 @@ func (c *config) replay(t *testing.T, subject subjects.Subject, path string, rac
 	c.timed(t, func(ctx context.Context) {
 		t.Helper()
 		r, err := explore.PlayRace(ctx, subject, base, name, race, false, c.backends()...)
-		if err != nil {
+		if err != nil && (r == nil || !r.Interrupted) { // a race that was cut short has a story so far
 			must(ctx, t, fmt.Errorf("%s: %w", path, err))
 		}
 		conclude(t, report.Section{Result: r})

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// errTimeout is the cause with which a context ends when go test's timeout is near.
-var errTimeout = errors.New("the timeout of go test is near")
+// errTimeout is in the cause with which a context ends when go test's timeout is near.
+var errTimeout = errors.New("cut short")
 
 // testFlag returns the value of a flag of package testing.
 func testFlag[T any](name string) T {
@@ -27,17 +27,18 @@ func reserve(timeout time.Duration) time.Duration { return min(5*time.Second+tim
 // beforeTimeout returns a context that ends with t, or shortly before go test's timeout. All tests of a binary
 // share that moment, so those that follow a test that was cut short fail at once. The context has no deadline,
 // because the simulator rejects one in real time.
-func beforeTimeout(t *testing.T) context.Context {
+func (c *config) beforeTimeout(t *testing.T) context.Context {
 	deadline, ok := t.Deadline()
 	if !ok {
 		return t.Context()
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
 	left := time.Until(deadline) - reserve(testFlag[time.Duration]("timeout"))
+	cause := fmt.Errorf("%w; %s", errTimeout, c.adviseTimeout())
 	if left <= 0 {
-		cancel(errTimeout)
+		cancel(cause)
 	}
-	timer := time.AfterFunc(left, func() { cancel(errTimeout) })
+	timer := time.AfterFunc(left, func() { cancel(cause) })
 	t.Cleanup(func() { timer.Stop() })
 	return ctx
 }
@@ -48,27 +49,24 @@ func timedOut(ctx context.Context) bool { return errors.Is(context.Cause(ctx), e
 // has found until then.
 func (c *config) timed(t *testing.T, test func(ctx context.Context)) {
 	t.Helper()
-	ctx := beforeTimeout(t)
+	ctx := c.beforeTimeout(t)
 	if timedOut(ctx) {
 		t.Fatal("not run; " + c.adviseTimeout())
 	}
-	defer func() {
-		t.Helper()
-		if timedOut(ctx) {
-			t.Error("cut short; " + c.adviseTimeout())
-		}
-	}()
 	test(ctx)
+	if timedOut(ctx) {
+		t.Error(context.Cause(ctx))
+	}
 }
 
-// must ends the test if err is not nil. It leaves out an error that comes after the timeout, because that says
+// must ends the test if err is not nil. After the timeout it reports that instead, because the error says
 // nothing about the lock.
 func must(ctx context.Context, t *testing.T, err error) {
 	t.Helper()
 	switch {
 	case err == nil:
 	case timedOut(ctx):
-		t.FailNow()
+		t.Fatal(context.Cause(ctx))
 	default:
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ func TestEndsBeforeTimeout(t *testing.T) {
 					t.Errorf("%q is missing:\n%s", want, out)
 				}
 			}
-			for _, unwanted := range []string{"panic:", "VIOLATION", "context canceled", "The contract"} {
+			for _, unwanted := range []string{"panic", "VIOLATION", "context canceled", "The contract"} {
 				if strings.Contains(out, unwanted) {
 					t.Errorf("the output has %q:\n%s", unwanted, out)
 				}
