@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
@@ -42,15 +43,16 @@ func (e *entry) WhyNoRace() string {
 	return when(e.NoRace != "" && e.raceText() == "", "no race file: "+clean(e.NoRace))
 }
 
-// replayRaceLine returns the command that plays a race file as s was played. The file has the ttl,
-// unless the user has played it with another.
+// replayRaceLine returns the command that plays a race file as s was played. A finding's own file has
+// the ttl, but one that the user has played may have another, or none.
 func replayRaceLine(file string, s scenario.Scenario) string {
 	line := "locksim replay " + humanize.ShellQuote(file)
 	for _, subject := range s.Subjects() {
 		line += " --subject " + humanize.ShellQuote(subject)
 	}
-	if s.Probe != nil && s.Probe.Race != "" && !strings.Contains("\n"+s.Probe.Race, "\nttl "+s.TTL.String()+"\n") {
-		line += " --ttl " + s.TTL.String()
+	if s.Probe != nil && s.Probe.Race != "" {
+		race, err := racefile.Parse([]byte(s.Probe.Race))
+		line += when(err != nil || race.TTL != s.TTL.D(), " --ttl "+s.TTL.String())
 	}
 	return line + " --backend " + humanize.ShellQuote(s.Backend) +
 		when(s.Probe != nil && s.Probe.Strict, " --strict") +

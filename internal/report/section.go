@@ -204,8 +204,9 @@ func (s Section) locate(e *entry, number int) {
 		e.Folder = "."
 	}
 	e.Replay = s.replay(e.Run, e.Folder)
-	if e.raceText() != "" && s.Rerun == nil {
-		e.Replay = replayRaceLine(cmp.Or(s.Folder.path(e.Folder, RaceFile), RaceFile), e.Run.Scenario)
+	// A finding's own race file is printed, so the user can save it if no folder has it.
+	if file := cmp.Or(s.Folder.path(e.Folder, RaceFile), when(e.Race != "", RaceFile)); file != "" && s.Rerun == nil {
+		e.Replay = replayRaceLine(file, e.Run.Scenario)
 	}
 	if e.Folder == "" {
 		return

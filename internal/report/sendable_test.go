@@ -112,6 +112,9 @@ func TestGoTestShowsTheRaceFile(t *testing.T) {
 func TestReplayedRaceIsSavedButNotPrintedBack(t *testing.T) {
 	r := lateRelease()
 	r.Scenario.Probe.Race = lateRace
+	if text := terminalText(t, TerminalOptions{}, Section{Result: r}); strings.Contains(text, RaceFile) {
+		t.Errorf("the report names a file that was not saved:\n%s", text)
+	}
 	s := save(t, filepath.Join(t.TempDir(), "run"), Section{Result: r})
 	if text := terminalText(t, TerminalOptions{Verbose: true}, s); strings.Contains(text, "deliver late") {
 		t.Error(text)
