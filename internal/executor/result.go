@@ -53,6 +53,8 @@ type Result struct {
 	// derived from the writes to the store. Cause is empty if those writes explain nothing, and for
 	// all other runs.
 	Cause string
+	// Race and NoRace are those of the finding of a random run, if a race was sought; see explore.Retell.
+	Race, NoRace string
 	// Requests are the requests that the clients sent to the store, if the run logged them. A run
 	// of an external subject always logs them.
 	//

@@ -23,5 +23,5 @@
 // and how often, queue.go and package limiter when they start, failure.go when a symptom counts,
 // and shrink.go and findings.go what is reported. meter.go and pace.go tell how far a run has got.
 // early.go weighs the runs that start while the subject is being measured, and show.go lets the user
-// see a finding before the end.
+// see a finding before the end. retelling.go gives each finding of a library its race file.
 package explore

@@ -127,6 +127,10 @@ type engine struct {
 	outOfBudget bool
 	// listed has the names for Summary.Listed.
 	listed []string
+	// retellings has the search for the race of each failure that names a finding.
+	retellings map[*failure]*retelling
+	// racesEnded says why the last of those searches were stopped, if they were.
+	racesEnded error
 }
 
 // A tally is what the probes have shown so far.
@@ -172,12 +176,13 @@ func newEngine(w workload.Workload, subject subjects.Subject, s scenario.Scenari
 		Placement: executor.Reused, Unsupported: map[string]string{},
 		catalog: newCatalog(),
 		parts:   map[*failure][]*entry{}, hurried: map[*failure]bool{},
-		subject:   subject,
-		scenario:  s,
-		workload:  w,
-		player:    newCheckingPlayer(w, subject, s, c.Backends),
-		delegated: map[[sha256.Size]byte]int{},
-		began:     time.Now(),
+		subject:    subject,
+		scenario:   s,
+		workload:   w,
+		player:     newCheckingPlayer(w, subject, s, c.Backends),
+		delegated:  map[[sha256.Size]byte]int{},
+		began:      time.Now(),
+		retellings: map[*failure]*retelling{},
 	}
 	switch {
 	case e.simulated():

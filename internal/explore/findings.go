@@ -303,6 +303,9 @@ func (e *engine) summarize() *Summary {
 		if !e.hasID(g) {
 			e.Note("the run ended during the measurement, so a whole run may give its findings other IDs")
 		}
+		if t := e.retellings[g.failure]; t != nil {
+			f.Race, f.NoRace = e.raceOf(t, f.Title)
+		}
 		s.Findings = append(s.Findings, f)
 		s.Probes = append(s.Probes, f.Run)
 	}

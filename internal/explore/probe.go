@@ -52,12 +52,24 @@ func runWorkload(
 	if remoteErr := e.remoteErr.Load(); remoteErr != nil {
 		err = *remoteErr
 	}
-	if err := e.player.Close(); err != nil {
-		e.Note("the clean-up failed: " + err.Error())
-	}
 	e.interrupted = ctx.Err() != nil
 	e.weighAll()
 	e.groups, _ = e.regroup()
+	if err = e.conclude(err); err == nil {
+		e.retellAll(ctx)
+	}
+	if err := e.player.Close(); err != nil {
+		e.Note("the clean-up failed: " + err.Error())
+	}
+	if err != nil {
+		e.withdrawAll()
+		return nil, err
+	}
+	return e.summarize(), nil
+}
+
+// conclude weighs err, with which the exploration has ended. It returns an error if the run gets no summary.
+func (e *engine) conclude(err error) error {
 	failed := slices.ContainsFunc(e.groups, e.outweighsError)
 	switch {
 	case err == nil || e.interrupted || e.outOfBudget || errors.Is(err, errListed):
@@ -66,17 +78,15 @@ func runWorkload(
 		e.Note(e.Incomplete)
 	case errors.Is(err, executor.ErrBypassed), errors.Is(err, workload.ErrWrongKind):
 		// The probes have tested the wrong thing, so nothing that they have shown counts.
-		e.withdrawAll()
-		return nil, err
+		return err
 	case failed:
 		// The violations that were found before the error still count.
 		e.Incomplete = "an error ended the run: " + err.Error()
 		e.Note(e.Incomplete)
 	default:
-		e.withdrawAll()
-		return nil, e.withHarm(err)
+		return e.withHarm(err)
 	}
-	return e.summarize(), nil
+	return nil
 }
 
 // outweighsError reports whether g is worth a summary, although an error has ended the exploration. A

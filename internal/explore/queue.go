@@ -61,6 +61,9 @@ func (q *queue) hurry(j *job) {
 	}
 }
 
+// busy reports whether a job is running or waiting.
+func (q *queue) busy() bool { return len(q.completions) > 0 || len(q.waiting) > 0 }
+
 // step starts the waiting jobs as room for them appears, until one job ends. It then calls that job's
 // done. It returns the error of done, or the cause of ctx if that has ended. It does not wait if no job
 // is running or waiting.

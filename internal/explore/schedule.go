@@ -296,6 +296,7 @@ func (e *engine) review() error {
 	if e.FailFast && slices.ContainsFunc(e.groups, e.isSettled) {
 		return errFailFast
 	}
+	e.retellSettled()
 	return nil
 }
 

@@ -133,10 +133,9 @@ func (b *benchmark) measure(ctx context.Context, locksim binary, c benchCase) (r
 	if err := prepare(ctx, dir, locksim, c); err != nil {
 		return result{}, err
 	}
-	// The python3 in PATH may be the script of a version manager, which takes longer to start than the programs.
-	python, err := exec.CommandContext(ctx, "python3", "-c", "import sys; print(sys.executable, end='')").Output()
+	python, err := findPython(ctx)
 	if err != nil {
-		return result{}, fmt.Errorf("python3: %w", err)
+		return result{}, err
 	}
 	log, err := os.Create(filepath.Join(dir, "output.txt"))
 	if err != nil {
@@ -144,13 +143,23 @@ func (b *benchmark) measure(ctx context.Context, locksim binary, c benchCase) (r
 	}
 	defer log.Close()
 
-	arguments, env := c.command(string(python))
+	arguments, env := c.command(python)
 	cmd := exec.Command(locksim.path, arguments...)
 	cmd.Dir = dir
 	cmd.Env = append(cmd.Environ(), env...)
 	until := ending{limit: b.limit, atStory: b.story && groupOf(c.Name) != correctGroup}
 	m, err := observe(ctx, cmd, b.busy, until, log)
 	return result{key{locksim.label, b.busy, c.Name}, m}, err
+}
+
+// findPython returns the path of the interpreter. The python3 in PATH may be the script of a version manager, which
+// takes longer to start than the programs.
+func findPython(ctx context.Context) (string, error) {
+	python, err := exec.CommandContext(ctx, "python3", "-c", "import sys; print(sys.executable, end='')").Output()
+	if err != nil {
+		return "", fmt.Errorf("python3: %w", err)
+	}
+	return string(python), nil
 }
 
 // prepare empties dir, and puts the program of a case in it, with the adapter kit of the binary.
@@ -164,6 +173,11 @@ func prepare(ctx context.Context, dir string, locksim binary, c benchCase) error
 	if text, err := exec.CommandContext(ctx, locksim.path, "init", "python", dir).CombinedOutput(); err != nil {
 		return fmt.Errorf("locksim init: %w\n%s", err, text)
 	}
+	return writeProgram(dir, c)
+}
+
+// writeProgram puts the program of a case in dir.
+func writeProgram(dir string, c benchCase) error {
 	source, err := programs.ReadFile("programs/" + c.Program)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package locksim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/report"
@@ -20,6 +22,9 @@ func (o *output) shrinkCampaign(ctx context.Context, subject subjects.Subject, s
 	defer tuneGC()()
 	defer beginShrinking(ctx).End()
 	o.noteEarlyEnd(ctx, s.Shrink(ctx, subject, func() { o.announceShrinking(report.Section{Summary: s}) }))
+	for _, m := range s.Mechanisms {
+		explore.Retell(ctx, subject, cmp.Or(m.Shrunk, m.Run))
+	}
 }
 
 // shrinkRun reports the smallest scenario that fails as r does.
@@ -30,6 +35,7 @@ func (o *output) shrinkRun(ctx context.Context, subject subjects.Subject, r *exe
 	o.announceShrinking(report.Section{Summary: search.Summarize(r)})
 	stage := beginShrinking(ctx)
 	small, err := search.Shrink(ctx, subject, r)
+	explore.Retell(ctx, subject, small)
 	stage.End()
 	o.noteEarlyEnd(ctx, err)
 	was, is := r.Scenario, small.Scenario

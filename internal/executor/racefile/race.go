@@ -115,6 +115,33 @@ func (s Step) FaultIn(ttl time.Duration) fault.Fault {
 	return f
 }
 
+// WatchFrom says when the step with index i, which waits for a request, begins to look for it. That is just
+// before the step with index j or, if chained is true, when the fault of step j fires.
+//
+// The step must not miss a request that the steps before it set off. For example, after "A start acquire" the
+// first request leaves at once, and so does that of a waiter after another client's release. But it must miss
+// the requests of its own client's earlier calls, and those that are sent during a sleep.
+func WatchFrom(steps []Step, i int) (j int, chained bool) {
+	client := steps[i].Client
+	kills := func(k int) bool { return steps[k].Client == client && steps[k].Fault.Impact() == fault.Kills }
+	setOff := false
+	for j = i - 1; j >= 0; j-- {
+		switch s := steps[j]; {
+		case s.Kind == Sleep, kills(j), slices.ContainsFunc(s.Ends, kills):
+			return j + 1, false
+		case s.AtRequest() && s.Client == client:
+			return j, true
+		case s.Kind != Call || s.Start:
+			setOff = setOff || s.Start || s.Kind == End
+		case s.Client == client || setOff:
+			return j + 1, false
+		default:
+			return j, false
+		}
+	}
+	return 0, false
+}
+
 // Kind says what a step does.
 type Kind int
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -109,7 +110,10 @@ func OfRun(r *executor.Result) (f Finding, ok bool) {
 	if !ok || p.Verdict != verdict.Violation && !undecided {
 		return Finding{}, false
 	}
-	f = Finding{Title: p.Name, Run: r, Shown: 1, Runs: 1, Unconfirmed: undecided}
+	f = Finding{Title: p.Name, Run: r, Shown: 1, Runs: 1, Unconfirmed: undecided, Race: r.Race, NoRace: r.NoRace}
+	if b := r.Scenario.Backend; b != "" && !scenario.Simulated(b) && !r.Params.HasReplicas() && !undecided {
+		f.NoRace = "a random run on a real server is not shrunk to a few steps"
+	}
 	f.Symptom = verdict.Symptom{
 		Kind:      verdict.SymptomKind(p.Name),
 		Property:  p.Name,

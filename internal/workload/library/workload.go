@@ -7,12 +7,14 @@ package library
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -129,7 +131,13 @@ func (l labs) trySharing(ctx context.Context, s scenario.Scenario) error {
 	return err
 }
 
-func disturbsServer(p script.Probe) bool { return p.Fault.Target == fault.Store }
+func disturbsServer(p script.Probe) bool {
+	if p.Race == "" {
+		return p.Fault.Target == fault.Store
+	}
+	r, err := racefile.Parse([]byte(p.Race)) // playing the race reports an error
+	return err == nil && slices.ContainsFunc(r.Steps, func(s racefile.Step) bool { return s.Fault.Target == fault.Store })
+}
 
 // needsOwn reports whether p cannot share its processes or its server with other probes.
 func needsOwn(p script.Probe) bool {

@@ -30,38 +30,11 @@ type injection struct {
 // hits reports whether the fault is aimed at the client, or at all clients.
 func (in *injection) hits(client int) bool { return in.Target == client || in.Target == fault.Store }
 
-// watchFrom says when the step with index i, which waits for a request, begins to look for it. That is just
-// before the step with index j or, if chained is true, when the fault of step j fires.
-//
-// The step must not miss a request that the steps before it set off. For example, after "A start acquire" the
-// first request leaves at once, and so does that of a waiter after another client's release. But it must miss
-// the requests of its own client's earlier calls, and those that are sent during a sleep.
-func watchFrom(steps []racefile.Step, i int) (j int, chained bool) {
-	client := steps[i].Client
-	kills := func(k int) bool { return steps[k].Client == client && steps[k].Fault.Impact() == fault.Kills }
-	setOff := false
-	for j = i - 1; j >= 0; j-- {
-		switch s := steps[j]; {
-		case s.Kind == racefile.Sleep, kills(j), slices.ContainsFunc(s.Ends, kills):
-			return j + 1, false
-		case s.AtRequest() && s.Client == client:
-			return j, true
-		case s.Kind != racefile.Call || s.Start:
-			setOff = setOff || s.Start || s.Kind == racefile.End
-		case s.Client == client || setOff:
-			return j + 1, false
-		default:
-			return j, false
-		}
-	}
-	return 0, false
-}
-
-// watchers returns the steps for which watchFrom gives j and chained.
+// watchers returns the steps for which racefile.WatchFrom gives j and chained.
 func (p *player) watchers(j int, chained bool) (all []int) {
 	for i := j; i < len(p.race.Steps); i++ {
 		if p.race.Steps[i].AtRequest() {
-			if from, c := watchFrom(p.race.Steps, i); from == j && c == chained {
+			if from, c := racefile.WatchFrom(p.race.Steps, i); from == j && c == chained {
 				all = append(all, i)
 			}
 		}

@@ -37,6 +37,7 @@ func Play(ctx context.Context, lab *executor.Lab, subject subjects.Subject, s sc
 	if err != nil {
 		return nil, err
 	}
+	s.Clients = race.Clients()
 	s = s.WithVariant(subject)
 	p := &player{
 		race: race, scenario: s, profile: assumedProfile(race, subject, s),
