@@ -137,7 +137,7 @@ func (r *reader) readAcquire(e history.Event) *turn {
 		switch downgrading := r.calling(e.Client, racefile.Downgrade); {
 		case downgrading != nil && e.Try && e.Mode == history.Shared:
 			t = downgrading
-		case t != nil && t.refused && !t.try && r.run.Params.Profile != nil:
+		case t != nil && t.refused && !t.try && r.run.Scenario.Probe != nil:
 			// A probe's client asks again by itself if the library gives up waiting, and so does that of a race.
 			i := slices.IndexFunc(r.actions, func(a *action) bool { return a.turn == t && a.kind == returns })
 			t.pending, t.refused, t.over = r.actions[i].of, false, 0

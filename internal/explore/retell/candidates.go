@@ -61,7 +61,11 @@ func (d *Draft) Candidates() (all []Candidate) {
 	}
 	wordings := [...]wording{asTry, asTry, asStart, asMade}
 	for level := range everything + 1 {
-		c, ok := d.write(plan{d.withSleeps(d.choose(level), level), d.settings(), wordings[level]})
+		actions := d.withSleeps(d.choose(level), level)
+		if level == allButChallenges {
+			actions = d.withRenewal(actions)
+		}
+		c, ok := d.write(plan{actions, d.settings(), wordings[level]})
 		if ok && !slices.ContainsFunc(all, func(o Candidate) bool { return o.Text == c.Text }) {
 			all = append(all, c)
 		}
@@ -158,6 +162,17 @@ func (d *Draft) withSleeps(actions []*action, level detail) (all []*action) {
 		all = append(all, &action{kind: sleeps, at: d.end, length: roundUp(rest+rest/8+d.ttl/8, d.ttl/4)})
 	}
 	return all
+}
+
+// withRenewal returns the actions with time for a renewal after the first grant. A race measures nothing, so until
+// it has seen a renewal, the checker allows for a session, which excuses more than the probe did.
+func (d *Draft) withRenewal(actions []*action) []*action {
+	i := slices.IndexFunc(actions, func(a *action) bool { return a.kind == injects || a.kind == returns && a.turn.granted })
+	if d.profile.Session || d.profile.RenewEvery == 0 || i < 0 || actions[i].kind == injects {
+		return actions
+	}
+	length := roundUp(d.profile.RenewEvery.D()+d.ttl/20, d.ttl/10)
+	return slices.Insert(actions, i+1, &action{kind: sleeps, at: actions[i].at, length: length})
 }
 
 // timeMatters guesses whether the symptom needs the time that passed before the action with index i.

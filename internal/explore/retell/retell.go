@@ -39,8 +39,8 @@ type Draft struct {
 // needs only its property, its time and its events.
 func New(r *executor.Result, s verdict.Symptom) *Draft {
 	d := &Draft{run: r, symptom: s, ttl: r.Scenario.TTL.D(), end: s.At}
-	if r.Params.Profile != nil {
-		d.profile = *r.Params.Profile
+	if r.Scenario.Probe != nil {
+		d.profile = r.Scenario.Probe.Profile
 		d.findEnd()
 	}
 	d.readActions()
@@ -73,7 +73,7 @@ func (d *Draft) findEnd() {
 // the checker could not decide it.
 func (d *Draft) Shown(r *executor.Result) (s verdict.Symptom, ok bool) {
 	// A random run's symptom is known only by its property.
-	anyKind := d.run.Params.Profile == nil
+	anyKind := d.run.Scenario.Probe == nil
 	for _, s := range r.Verdict.Symptoms {
 		same := s.Kind == d.symptom.Kind || anyKind && s.Property == d.symptom.Property
 		if same && s.Grade == d.symptom.Grade && !s.Undecided {

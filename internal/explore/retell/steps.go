@@ -134,7 +134,7 @@ func (w *writer) await(i int) {
 func (w *writer) mayBeWithheld(i int) bool {
 	before, waiter := w.plan.actions[:i], w.plan.actions[i].turn
 	kind := limits.MeasuredLeaseKind(w.profile, w.ttl)
-	if w.run.Params.Profile == nil {
+	if w.run.Scenario.Probe == nil {
 		kind = history.Renewed
 	}
 	if kind == history.Fixed && w.plan.actions[i].length > w.ttl/10 {

@@ -46,7 +46,7 @@ func (d *Draft) settings() (all []setting) {
 		add("takeover", roundUp(takeover, d.ttl/4), !d.isLiveness() && takeover < 2*d.ttl)
 	}
 	handOff := roundUp(max(1, d.profile.HandOff.D(), d.profile.PollEvery.D()), d.ttl/20)
-	if slow := handOff > d.ttl/2; d.isLiveness() && d.run.Params.Profile != nil {
+	if slow := handOff > d.ttl/2; d.isLiveness() && d.run.Scenario.Probe != nil {
 		add("hand-off", handOff, !slow)
 	}
 	return all
