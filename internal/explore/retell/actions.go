@@ -114,6 +114,12 @@ func (r *reader) read(e history.Event) *turn {
 		return t
 	case history.OpClose:
 		return r.readClose(e)
+	case history.OpAsk:
+		// The player asks holders by itself, so only the answer that was wrong needs a step.
+		if t != nil && t.pending == nil && e.Time() == r.symptom.At && r.symptom.Property != verdict.MutualExclusion {
+			r.add(&action{kind: calls, at: e.Time(), turn: t, verb: racefile.Check})
+		}
+		return t
 	}
 	verb := leaseVerbs[e.Op]
 	// A close or a downgrade is also recorded as a release.

@@ -69,7 +69,7 @@ func (w *writer) last() *racefile.Step {
 // call starts the call with index i. If its return comes next, await makes one step of the two.
 func (w *writer) call(i int) {
 	a := w.plan.actions[i]
-	s := racefile.Step{Kind: racefile.Call, Verb: a.verb, Shared: a.shared, Start: true}
+	s := racefile.Step{Kind: racefile.Call, Verb: a.verb, Shared: a.shared, Start: a.verb != racefile.Check}
 	if t := a.turn; a.verb == racefile.Acquire {
 		w.threads[t] = w.freeThread(i)
 		if !slices.Contains(w.locks, t.lock) {
