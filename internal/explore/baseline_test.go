@@ -143,13 +143,32 @@ func TestBaselinesOfEarlierVersionsAcceptTheirFindings(t *testing.T) {
 	}
 }
 
+// Commit 912f6263 wrote the file, with locksim probe --subject wall-clock --only hold/0 --update-baseline.
+func TestBaselineAcceptsASymptomThatWasSplitOff(t *testing.T) {
+	t.Parallel()
+	subject, err := registry.Find("wall-clock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := readBaseline(t, "testdata/baseline-912f6263-wall-clock.txt")
+	c.Only = []string{"hold/0/clock-behind"}
+	s, err := explore.Run(t.Context(), subject, scenario.Scenario{}, c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.NoteStale(c)
+	if len(s.Findings) == 0 || !s.Findings[0].Accepted || slices.ContainsFunc(s.Findings, finding.Finding.Fails) {
+		t.Errorf("%d findings, and the notes %q", len(s.Findings), s.Notes)
+	}
+}
+
 func TestBaselineUpgradesIDsAboveItsVersion(t *testing.T) {
 	for id, want := range map[string]string{
 		"renewal/late/loss-notice:hold/0/pause:Put":           "renewal/late/late-notice:hold/0/pause:Put",
 		"lock/any/lease-kept:swapped":                         "lock/any/early-loss:swapped",
-		"renewal/late/valid-answers:hold/0/pause:Put:swapped": "lock/any/wrong-validity:hold/0/pause:swapped",
-		"once+reuse/no-fault/valid-answers":                   "lock/any/wrong-validity:once",
-		"server/lost-write/valid-answers":                     "server/lost-write/wrong-validity",
+		"renewal/late/valid-answers:hold/0/pause:Put:swapped": "lock/any/wrong-validity:hold/0/pause:swapped renewal/late/remaining-time:hold/0/pause:Put:swapped",
+		"once+reuse/no-fault/valid-answers":                   "lock/any/wrong-validity:once once+reuse/no-fault/remaining-time",
+		"server/lost-write/valid-answers":                     "server/lost-write/wrong-validity server/lost-write/remaining-time",
 		"acquire/late/stuck:acquire/1/pause:Put":              "acquire/late/stuck:acquire/1/pause:Put acquire/late/stuck-waiter:acquire/1/pause:Put lock/any/slow-waiter",
 		"release/any/blocked":                                 "release/any/blocked lock/any/slow-waiter",
 		"lock/any/overwrite:leader/crash:swapped":             "lock/any/overwrite:leader/crash:swapped lock/any/early-takeover:swapped",

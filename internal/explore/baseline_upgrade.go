@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -23,6 +24,7 @@ var splitSymptoms = map[verdict.SymptomKind][]verdict.SymptomKind{
 	verdict.Stuck:     {verdict.StuckWaiter, verdict.SlowWaiter},
 	verdict.Blocked:   {verdict.SlowWaiter},
 	verdict.Overwrite: {verdict.EarlyTakeover},
+	"valid-answers":   {oracle.RemainingTime},
 }
 
 // A parsedID has the parts of an ID such as "release/late/two-holders:release/1/pause:Get,Delete".
@@ -85,8 +87,8 @@ func (p parsedID) renamed() parsedID {
 // splitOff returns the ID that the failure p has if it now has the given symptom, which is one of splitSymptoms.
 func (p parsedID) splitOff(symptom verdict.SymptomKind) parsedID {
 	p.Symptom = symptom
-	// The others are warnings, which are blamed on the whole lock, and whose IDs have no place.
-	if symptom != verdict.StuckWaiter {
+	// These warnings are blamed on the whole lock, and the ID of a warning has no place.
+	if symptom == verdict.SlowWaiter || symptom == verdict.EarlyTakeover {
 		p.Call, p.Trigger, p.place = workload.LockCall, workload.AnyFault, nil
 	}
 	return p
