@@ -155,6 +155,7 @@ func TestProbeFindings(t *testing.T) {
 			t.Fatalf("%q is missing:\n%s", want, out)
 		}
 	}
+	_, out, _ = strings.Cut(out, "--- FAIL") // the findings before it are in the order in which they were seen
 	id := regexp.MustCompile(`(?m)^\s+id (\S+)$`).FindStringSubmatch(out)
 	replay := regexp.MustCompile(`-run '\^TestChild\$/\^probe\$' (-locktest\.probe=\S+)`).FindStringSubmatch(out)
 	if replay == nil || id == nil {
