@@ -72,7 +72,7 @@ func (c *config) runLiveSeeds(ctx context.Context, t *testing.T, subject subject
 			tell(t, f)
 			told = append(told, f)
 		}
-		if !conclude(t, section, told...) || ctx.Err() != nil {
+		if !concludeWith(t, section, report.TerminalOptions{Told: told}) || ctx.Err() != nil {
 			return
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -27,6 +28,8 @@ type config struct {
 	backendName string
 	// backend is nil for the simulated store.
 	backend *backend.Kind
+	// backendOption is the option that has chosen the backend, as code, or "".
+	backendOption string
 
 	// edits change the scenario before it gets its defaults, because most defaults follow from the
 	// ttl. workloadEdits then change single fields of the default workload.
@@ -139,6 +142,7 @@ func On(name string) Option {
 	return func(c *config) {
 		c.backendName = name
 		c.backend = nil
+		c.backendOption = fmt.Sprintf("locktest.On(%q)", name)
 	}
 }
 
@@ -155,6 +159,7 @@ func OnServer(name, address string, more ...string) Option {
 	return func(c *config) {
 		c.backendName = name
 		c.backend = new(backend.Server(name, address, more...))
+		c.backendOption = fmt.Sprintf("locktest.OnServer(%q, address%s)", name, strings.Repeat(", address", len(more)))
 	}
 }
 

@@ -56,7 +56,7 @@ func (c *config) probe(ctx context.Context, t *testing.T, subject subjects.Subje
 	sum, err := explore.Run(ctx, subject, base, config)
 	must(ctx, t, err)
 	sum.NoteStale(config)
-	conclude(t, report.Section{Probes: sum}, told...)
+	concludeWith(t, report.Section{Probes: sum}, report.TerminalOptions{Told: told, Keep: c.replayCall(subject)})
 	for _, f := range sum.Findings {
 		if c.baseline != "" && f.Fails() && !sum.Interrupted { // a whole run may give the finding another ID
 			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, explore.BaselineLine(f.IDs()))

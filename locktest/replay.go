@@ -78,3 +78,19 @@ func (c *config) replay(t *testing.T, subject subjects.Subject, path string, rac
 		conclude(t, report.Section{Result: r})
 	})
 }
+
+// replayCall returns the call that plays a finding's race against the test's lock, or "" for the test of a store.
+func (c *config) replayCall(subject subjects.Subject) string {
+	if c.ofStore {
+		return ""
+	}
+	call := "locktest.Replay(t, spec"
+	if subject.Program != nil {
+		call = "locktest.ReplayProgram(t, command"
+	}
+	call += fmt.Sprintf(", %q", "testdata/"+report.RaceFile)
+	if c.backendOption != "" {
+		call += ", " + c.backendOption
+	}
+	return call + ")"
+}

@@ -15,6 +15,9 @@ import (
 
 const lateRelease = "testdata/late-release.race"
 
+// raceVariable has the text that the child "race: of a finding" plays.
+const raceVariable = "LOCKPROOF_LOCKTEST_RACE"
+
 // badRaces has files that must fail a correct lock, and what the output must say.
 var badRaces = map[string]struct{ text, want string }{
 	"mistake":     {"A acquire\n\nB aquire\n", `x.race:3: "B aquire" unknown call "aquire" (did you mean "acquire"?)`},
@@ -43,6 +46,9 @@ func init() {
 		}
 	}
 	children["race: broken lock"] = func(t *testing.T) { locktest.Replay(t, models.NATSLock().Spec, lateRelease) }
+	children["race: of a finding"] = func(t *testing.T) {
+		locktest.Replay(t, models.NATSLock().Spec, writeRace(t, os.Getenv(raceVariable)))
+	}
 	children["race: no file"] = func(t *testing.T) { locktest.Replay(t, myLock, "testdata/missing.race") }
 	children["race: no server"] = func(t *testing.T) { runLiveChild(t, "library-race") }
 	children["endless race"] = func(t *testing.T) {
@@ -83,6 +89,17 @@ func TestReplayFails(t *testing.T) {
 	for name := range searchOptions {
 		wantWords(t, out, name+" does not apply to a race")
 	}
+}
+
+func TestFindingCanBeKept(t *testing.T) {
+	out := child(t, "fail fast")
+	_, rest, _ := strings.Cut(out, " finding.race:\n")
+	race, _, found := strings.Cut(rest, `keep: locktest.Replay(t, spec, "testdata/finding.race")`)
+	if !found {
+		t.Fatalf("no race with its call:\n%s", out)
+	}
+	t.Setenv(raceVariable, race)
+	wantWords(t, child(t, "race: of a finding"), "VIOLATION", "two holders")
 }
 
 func TestReplaySettings(t *testing.T) {

@@ -32,8 +32,14 @@ func tell(t *testing.T, f finding.Finding) {
 }
 
 // conclude logs the report of a section, and reports whether its verdict is ok. If not, it writes the run folder
-// and fails the test. The stories of the findings that were told are not repeated.
-func conclude(t *testing.T, s report.Section, told ...finding.Finding) bool {
+// and fails the test.
+func conclude(t *testing.T, s report.Section) bool {
+	t.Helper()
+	return concludeWith(t, s, report.TerminalOptions{})
+}
+
+// concludeWith is like conclude, with options for the report.
+func concludeWith(t *testing.T, s report.Section, options report.TerminalOptions) bool {
 	t.Helper()
 	s.Rerun = rerunOf(t)
 	ok := report.Worst(s) == verdict.OK
@@ -44,7 +50,7 @@ func conclude(t *testing.T, s report.Section, told ...finding.Finding) bool {
 	}
 	var text strings.Builder
 	// The command that repeats a probe prints its whole story, even for a limitation.
-	options := report.TerminalOptions{Verbose: *probeFlag != "", Width: logWidth, Told: told}
+	options.Verbose, options.Width = *probeFlag != "", logWidth
 	if err := errors.Join(err, s.Folder.Missing, report.Terminal(&text, options, s)); err != nil {
 		t.Logf("report: %v", err)
 	} else if !ok {

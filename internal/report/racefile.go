@@ -79,4 +79,5 @@ func (t *terminal) race(e *entry) {
 			t.line(indent + indent + comment + part)
 		}
 	}
+	t.unwrapped(indent+"keep: ", when(e.Fails(), t.Keep))
 }

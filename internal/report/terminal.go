@@ -26,6 +26,8 @@ type TerminalOptions struct {
 	Verbose bool
 	// Told lists the findings that [Tell] has written. They are listed without their stories.
 	Told []finding.Finding
+	// Keep, if set, follows the race file of a violation. It is the code that plays that file in a test.
+	Keep string
 }
 
 const (
