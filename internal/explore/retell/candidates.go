@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/racefile"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 )
 
@@ -155,6 +156,9 @@ func (d *Draft) withSleeps(actions []*action, level detail) (all []*action) {
 	}
 	// The checker allows a race somewhat more time than a probe, because it knows less about the lock.
 	rest := d.end - now
+	if last := actions[len(actions)-1]; last.kind == heals && !scenario.Simulated(d.run.Scenario.Backend) {
+		rest = max(rest, d.ttl/10) // a real client needs a moment to react
+	}
 	if level == everything {
 		rest = max(rest, d.ttl/2) // long enough for a renewal, which may be what turns a limitation into a bug
 	}

@@ -137,7 +137,8 @@ func (w *writer) mayBeWithheld(i int) bool {
 	if w.run.Scenario.Probe == nil {
 		kind = history.Renewed
 	}
-	if kind == history.Fixed && w.plan.actions[i].length > w.ttl/10 {
+	// A lease that was only measured to be fixed may be one whose renewals are broken.
+	if w.run.Params.Contract.Lease == history.Fixed && w.plan.actions[i].length > w.ttl/10 {
 		return false // any other lease runs out
 	}
 	// rivals has the turns that may hold the lock. One that ended in an error may, because a corrected lock
