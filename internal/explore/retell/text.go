@@ -192,7 +192,7 @@ func (c Candidate) File(title string, s verdict.Symptom) string {
 
 // comment returns a sentence of a report as a comment, with the names that a race gives to the clients.
 func comment(sentence string) string {
-	const width, maxLines = 72, 6 // a report indents the file
+	const width, maxLines = 64, 7 // a report indents the file
 	sentence = clientIndex.ReplaceAllStringFunc(sentence, func(name string) string {
 		client, _ := strconv.Atoi(name[1:])
 		return racefile.ClientName(client)
