@@ -38,6 +38,7 @@ func TestRacesThatACorrectLockPasses(t *testing.T) {
 		"A start acquire; drop A reply to write; A await -> granted; B try -> refused",
 		"A start acquire; error-reply A write; error-reply A write; A await -> granted",
 		"A acquire; hold A write as first; hold A write as second; deliver second; deliver first; sleep 2; A check -> valid",
+		"A acquire; hold A any Scan; hold B any write as w; B start try; A release; deliver w; B await",
 		"A acquire; pause A; B acquire; heal A; A check -> lost",
 		"A acquire; crash A; B acquire; B release; A start acquire; hold A write as w; deliver w; A await -> granted",
 		"A acquire; crash A at write as c; B acquire; heal c; A try -> refused",

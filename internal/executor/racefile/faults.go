@@ -49,7 +49,7 @@ func (p *parser) inject(s *Step, effect fault.Effect, w *words) (err error) {
 		s.Fault.Effect = fault.DelayRequest
 	}
 	if err == nil {
-		err = aim(&s.Fault, w)
+		err = aim(s, w)
 	}
 	if err != nil {
 		return err
@@ -85,8 +85,9 @@ var (
 	ordinal = regexp.MustCompile(`^(\d{1,6})(?:st|nd|rd|th)$`)
 )
 
-// aim reads the request at which f fires, if f has one: "[before|at|after] [reply to] [every|2nd] [NAME]".
-func aim(f *fault.Fault, w *words) error {
+// aim reads the request at which the fault of s fires, if it has one: "[before|at|after] [reply to] [every|any|2nd] [NAME]".
+func aim(s *Step, w *words) error {
+	f := &s.Fault
 	info := f.Effect.Info()
 	switch moment, ok := moments[strings.ToLower(w.peek())]; {
 	case info.OnMessage():
@@ -112,12 +113,12 @@ func aim(f *fault.Fault, w *words) error {
 			return errors.New("this fault cannot begin at a reply")
 		}
 	}
-	f.Nth = 1
-	if n := ordinal.FindStringSubmatch(w.peek()); n != nil {
+	f.Nth, s.Optional = 1, w.take("any")
+	if s.Optional || w.take("every") {
+		f.Nth, f.Every = 0, true
+	} else if n := ordinal.FindStringSubmatch(w.peek()); n != nil {
 		w.next()
 		f.Nth, _ = strconv.Atoi(n[1]) // it has at most six digits
-	} else if w.take("every") {
-		f.Nth, f.Every = 0, true
 	}
 	f.Op, *w = strings.Join(*w, " "), nil
 	if class, ok := classes[strings.ToLower(f.Op)]; ok {

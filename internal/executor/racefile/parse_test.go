@@ -56,6 +56,7 @@ func TestFaults(t *testing.T) {
 		"hold A write":                     "delay-request c0 writes nth=1",
 		"hold B reply to 2nd read as x":    "delay-reply c1 reads nth=2",
 		"hold A every update leases as x":  "delay-request c0 op=update+leases every",
+		"hold A any read":                  "delay-request c0 reads every",
 		"hold A reply":                     "delay-reply c0 nth=1",
 		"hold A":                           "hold c0",
 		"drop A request":                   "lose-request c0 nth=1",

@@ -92,6 +92,8 @@ type Step struct {
 
 	// Fault is what a step of the kind Inject injects. If its amount is a time, that is in Length.
 	Fault fault.Fault
+	// Optional reports that the fault hits whichever requests come, so that the step waits for none.
+	Optional bool
 	// Ended reports that a later step ends the fault.
 	Ended bool
 	// Ends has the indexes of the steps whose faults a step of the kind End ends.
@@ -103,8 +105,8 @@ type Step struct {
 // String returns the step as messages quote it.
 func (s Step) String() string { return "line " + strconv.Itoa(s.Line) + " (" + s.Text + ")" }
 
-// AtRequest reports whether s injects a fault that waits for a request.
-func (s Step) AtRequest() bool { return s.Kind == Inject && s.Fault.AtRequest() }
+// AtRequest reports whether s waits for a request, at which it injects a fault.
+func (s Step) AtRequest() bool { return s.Kind == Inject && s.Fault.AtRequest() && !s.Optional }
 
 // FaultIn returns the fault of s in a run with the given ttl.
 func (s Step) FaultIn(ttl time.Duration) fault.Fault {

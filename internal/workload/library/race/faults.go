@@ -117,12 +117,12 @@ func (p *player) inject(i int) error {
 	// The request may be that of a waiter, which first has to see another client's lease expire.
 	p.await(timing.Beyond(p.LivenessTimeout(limits.NoFault)), func() bool {
 		in := p.state(i)
-		return in.fired && in.end != nil || in.err != nil
+		return (in.fired || s.Optional) && in.end != nil || in.err != nil
 	})
 	switch in := p.state(i); {
 	case in.err != nil:
 		return fmt.Errorf("%s cannot be played with %s on %s: %w", s, p.scenario.Subject, p.scenario.Backend, in.err)
-	case !in.fired:
+	case !in.fired && !s.Optional:
 		return p.missed(in)
 	case in.Span() == fault.Recovering && !s.Ended:
 		// What has crashed or stopped comes back at once, unless the file says when.
