@@ -23,7 +23,8 @@ import (
 // A lease setting that base lacks comes from the file, or else has its default. If strict is true, a warning or a
 // limitation counts as a violation.
 //
-// On a real server the race is played again if a stall may have left it undecided.
+// A long stall of the host may leave a race undecided, or let a lease expire that the race needs. So a run
+// with such a stall is repeated, unless it shows a violation.
 func PlayRace(
 	ctx context.Context, subject subjects.Subject, base scenario.Scenario, name string, race *racefile.Race, strict bool, backends ...backend.Kind,
 ) (_ *executor.Result, err error) {
@@ -35,10 +36,17 @@ func PlayRace(
 	s.Probe = &script.Probe{Script: name, Race: race.String(), Strict: strict}
 	p := newCheckingPlayer(w, subject, s, backends)
 	defer func() { err = errors.Join(err, p.Close()) }()
+	var first *executor.Result // the first run that a stall has left undecided
 	for runs := 1; ; runs++ {
 		r, err := p.play(ctx, s, workload.Assignment{})
-		if err != nil || r.Outcome.Status != executor.ProbeUnknown || !mayHaveStalled(r) || runs == maxUndecided {
+		if err != nil || r.Outcome.Status == executor.ProbeViolation || !mayHaveStalled(r) {
 			return r, err
+		}
+		if first == nil && slices.ContainsFunc(r.Verdict.Symptoms, isUndecided) {
+			first = r
+		}
+		if runs == maxUndecided {
+			return cmp.Or(first, r), nil
 		}
 	}
 }
@@ -55,7 +63,7 @@ func raceScenario(w workload.Workload, subject subjects.Subject, base scenario.S
 	return s
 }
 
-// mayHaveStalled reports whether a stall may be why r has no verdict.
+// mayHaveStalled reports whether a stall may be why r shows no violation.
 func mayHaveStalled(r *executor.Result) bool {
-	return workload.Stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, isUndecided)
+	return !scenario.Simulated(r.Scenario.Backend) && (workload.Stalled(r) || slices.ContainsFunc(r.Verdict.Symptoms, isUndecided))
 }

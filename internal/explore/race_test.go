@@ -81,6 +81,7 @@ func TestAStepThatIsNeverReachedIsNoPass(t *testing.T) {
 		"A acquire; hold A KV.Update":                   "line 2 (hold A KV.Update) was never reached: no such request came; A sent CompareAndSwap x",
 		"hold A write; A acquire":                       `as in "A start acquire"`,
 		"A acquire; hold A write; B acquire":            "A still had its lease; A sent CompareAndSwap x",
+		"A start acquire; hold A CompareAndSwop":        `did you mean "CompareAndSwap"?`,
 		"A acquire; B try; B release":                   "line 3 (B release) was never reached: B has no lease",
 		"A acquire; partition B; B acquire; A release":  `write "B start acquire"`,
 		"A acquire; A release; hold A write; A acquire": "A sent no request, and in earlier steps",
@@ -99,5 +100,22 @@ func TestAnImpossibleStepIsAnError(t *testing.T) {
 	_, err := simulateRace(t, "reference", "A acquire; half-open A", 0)
 	if want := "line 2 (half-open A) cannot be played with reference on sim"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+func TestACallThatTheLockLacksIsNotHeldAgainstIt(t *testing.T) {
+	for _, steps := range []string{"A acquire shared; B try shared -> granted", "A acquire; A renew -> ok", "A acquire; A downgrade -> ok", "A acquire; A close", "A acquire; A reenter"} {
+		r, err := simulateRace(t, "natslock-corrected", steps, 0)
+		if err != nil || r.Verdict.Verdict != verdict.Unknown || !strings.Contains(r.Outcome.Reason, "this lock") {
+			t.Errorf("%s: got %+v, %v", steps, r.Outcome, err)
+		}
+	}
+}
+
+// A held renewal is no reason to go on before the release has sent its own request.
+func TestAStartedCallGetsAsFarAsItCan(t *testing.T) {
+	r, err := simulateRace(t, "natslock", "A acquire; hold A reply to write as renewal; A start release; B try -> granted; deliver renewal", 0)
+	if err != nil || r.Verdict.Verdict != verdict.OK {
+		t.Errorf("got %+v, %+v, %v", r.Outcome, r.Verdict.Symptoms, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/explore/finding"
@@ -29,7 +30,20 @@ func (v *view) describeRace(r *executor.Result) {
 	if v.Verdict == verdict.Unknown && !r.Interrupted {
 		v.Warnings[0] = r.Outcome.Reason
 	}
+	for _, s := range race.Steps {
+		holds := s.Fault.Effect == fault.DelayRequest || s.Fault.Effect == fault.DelayReply
+		if holds && !s.Ended && v.Verdict != verdict.Violation {
+			v.Warnings = append(v.Warnings, "No step delivers what "+s.String()+" holds.")
+		}
+	}
 	v.Warnings = append(v.Warnings, "In the story, "+joinWords(names)+".")
+	// If the race breaks a rule, a result that the file does not expect is no finding of its own.
+	unexpected := func(e entry) bool { return e.Symptom.Kind == verdict.Unexpected }
+	if i := slices.IndexFunc(v.Findings, unexpected); i > 0 {
+		v.Findings[0].Accompanying = append(v.Findings[0].Accompanying, verdict.Unexpected)
+		v.Findings = slices.Delete(v.Findings, i, i+1)
+	}
+	v.Checks = slices.DeleteFunc(v.Checks, func(check) bool { return v.Verdict == verdict.Violation }) // its findings are the test cases
 }
 
 // raceView returns the view of a known race. Only the race is told; what else its run breaks is listed.

@@ -135,7 +135,7 @@ func (e *entry) remarks() []string {
 	// The subject's own error is often what its users have reported, so quote the error even if it is
 	// only a side effect.
 	for _, s := range e.Run.Verdict.Symptoms {
-		isError := s.Kind == verdict.ReplicaFails || s.Kind == verdict.CallFails
+		isError := s.Kind == verdict.ReplicaFails || s.Kind == verdict.CallFails || s.Kind == verdict.Unexpected
 		if isError && slices.Contains(e.Accompanying, s.Kind) {
 			all = append(all, s.Detail)
 		}

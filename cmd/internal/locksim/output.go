@@ -311,6 +311,9 @@ func safeName(name string) string {
 
 // folderName returns the default name of a run folder.
 func folderName(s scenario.Scenario) string {
+	if s.Probe != nil && s.Probe.Race != "" {
+		return safeName(strings.TrimSuffix(probeFolderName(s), "probe") + "race-" + s.Probe.Name())
+	}
 	if s.Probe != nil {
 		return safeName(probeFolderName(s) + "-" + s.Probe.Name())
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/racefile"
@@ -138,7 +139,11 @@ func (f *replayFlags) knownRace(cmd *cobra.Command, name string) error {
 	race, ok := races.Find(name)
 	switch {
 	case !ok:
-		return fmt.Errorf("%s: no such file or directory, nor a race in locksim list races", name)
+		hint := ""
+		if near := fault.Nearest(name, raceNames()); near != "" {
+			hint = "; did you mean " + near + "?"
+		}
+		return fmt.Errorf("%s: no such file or directory, nor a race in locksim list races%s", name, hint)
 	case firstGiven(cmd, slices.Concat(raceOnlyFlags, []string{"backend", "json", "junit", "shrink", "allow-exec"})...) == "":
 		return showRace(cmd, race, &f.output)
 	case !cmd.Flags().Changed("subject"):

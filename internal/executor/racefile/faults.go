@@ -29,6 +29,8 @@ func (p *parser) inject(s *Step, effect fault.Effect, w *words) (err error) {
 	switch {
 	case info.Impact == fault.HitsTask || effect == fault.Terminate || effect == fault.KillMain:
 		return fmt.Errorf("%s is a fault of unmodified programs, and a race is for a lock library", effect)
+	case info.OnStore() && threadName.MatchString(w.peek()):
+		return fmt.Errorf("%s is a fault of the store, and names no client", effect)
 	case w.take("store") || info.OnStore():
 	case threadName.MatchString(w.peek()) && len(w.peek()) == 1:
 		s.Client = threadOf(w.next()).Client
@@ -97,7 +99,7 @@ func aim(s *Step, w *words) error {
 	case !info.ByMoment:
 		return fmt.Errorf("%s begins at once, and not at a request", f.Effect)
 	case !ok:
-		return errors.New(`want "before", "at" or "after" and a request, as in "at write"`)
+		return errors.New(`want "before", "at" or "after" and a request, as in "at write"; a fault lasts until a step heals it`)
 	default:
 		w.next()
 		f.Moment = moment

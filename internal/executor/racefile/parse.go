@@ -75,7 +75,7 @@ func Parse(file []byte) (*Race, error) {
 
 var (
 	lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-	arrows   = strings.NewReplacer("->", " -> ", "→", " -> ")
+	arrows   = strings.NewReplacer("->", " -> ", "=>", " -> ", "→", " -> ")
 )
 
 // leadingComment returns the value of Race.Comment.
@@ -135,9 +135,9 @@ func unknownStep(word string) error {
 	if index, ok := strings.CutPrefix(word, "c"); ok && len(index) == 1 && '0' <= index[0] && index[0] <= '9' {
 		return fmt.Errorf("a file names its clients by letters, so write %s for %s", ClientName(int(index[0]-'0')), word)
 	}
-	return fmt.Errorf("%s; a line begins with a client (A to Z), a step (%s), a setting (%s), or a fault from locksim list faults",
-		unknown("word", word, slices.Concat(steps, settings, stringsOf(fault.Effects()))),
-		strings.Join(steps, ", "), strings.Join(settings, ", "))
+	return fmt.Errorf("%s; a line is a call (A acquire, A start release), a step (hold A write as x, deliver x, drop A write, sleep 1ttl), "+
+		"a fault from locksim list faults (pause A) or its end (heal A), or a setting (%s)",
+		unknown("word", word, slices.Concat(steps, settings, []string{"pause", "partition", "crash"})), strings.Join(settings, ", "))
 }
 
 var settings = []string{"version", "ttl", "renew", "poll", "timeout", "takeover", "hand-off"}
@@ -183,6 +183,9 @@ var verbs = []Verb{Acquire, Try, Release, Renew, Check, Reenter, Leave, Downgrad
 // call reads the rest of "A [start] VERB [shared] [on LOCK] [-> RESULT]".
 func (p *parser) call(s *Step, w *words) (err error) {
 	s.Start = w.take("start")
+	if word := strings.ToLower(w.peek()); fault.Effect(word).Validate() == nil {
+		return fmt.Errorf("a fault comes before its client, as in %q", word+" "+ClientName(s.Client))
+	}
 	if s.Verb, err = oneOf(w, "call", verbs); err != nil {
 		return err
 	}

@@ -57,7 +57,8 @@ func (p *player) call(s racefile.Step) error {
 		}
 	}
 	if s.Start {
-		p.await(p.brief(), func() bool { return !p.isMoving(t.last.Acquisition) })
+		// The call may be waiting for a request of its own library that is held, so this may be in vain.
+		p.await(timing.Overtake(p.Lease), func() bool { return !p.isMoving(t.last.Acquisition) })
 		return nil
 	}
 	// Whoever waits for the lock asks again after an error, unless that error is what the step is about.
@@ -87,6 +88,9 @@ func (p *player) begin(t *thread, s racefile.Step) error {
 			return err
 		}
 	}
+	if what := p.lacks(s); what != "" {
+		return unreached("this lock declares no " + what)
+	}
 	if err := p.warmUp(s.Client); err != nil {
 		return err
 	}
@@ -106,6 +110,8 @@ func (p *player) begin(t *thread, s racefile.Step) error {
 			continue
 		case s.Verb == racefile.Close && !state.Closable:
 			return unreached("this lock has no call that closes a client")
+		case s.Verb == racefile.Leave && !state.Reentered:
+			return unreached(s.Thread.String() + " has not reentered the lock")
 		case s.Shared:
 			a.ReenterShared()
 		default:
@@ -114,6 +120,22 @@ func (p *player) begin(t *thread, s racefile.Step) error {
 		return nil
 	}
 	return unreached(s.Thread.String() + " has no lease")
+}
+
+// lacks names the feature that the call of s needs, if the lock does not have it. To make the call all the
+// same would get the lock blamed for the result.
+func (p *player) lacks(s racefile.Step) string {
+	switch {
+	case s.Shared && !p.subject.SharedMode:
+		return "shared mode"
+	case s.Verb == racefile.Reenter && s.Shared && !p.subject.ReadInWrite:
+		return "read lock inside a write lock"
+	case s.Verb == racefile.Reenter && !s.Shared && !p.subject.Reentrant:
+		return "reentry"
+	case s.Verb == racefile.Downgrade && !p.subject.Downgrades:
+		return "downgrade"
+	}
+	return ""
 }
 
 // lock returns the name in the store of the lock that the file calls name.
@@ -148,6 +170,9 @@ func (p *player) finish(k call) error {
 	if i := slices.IndexFunc(p.all, func(a *executor.Acquisition) bool { return a != k.Acquisition && a.Valid() }); i >= 0 {
 		holder := p.all[i].Status().Client
 		why += ", and " + racefile.ClientName(holder) + " still had its lease; " + p.traffic(holder, from)
+		if p.isHeldUp(holder) {
+			why += fmt.Sprintf("; to keep it from renewing, write %q", "hold "+racefile.ClientName(holder)+" every write")
+		}
 	}
 	if p.isHeldUp(client) {
 		why += fmt.Sprintf("; to go on while a call is held up, write %q", fmt.Sprint(racefile.ClientName(client), " start ", k.verb))
@@ -194,12 +219,26 @@ func (p *player) expect(s racefile.Step, got racefile.Result) {
 	p.Note(e)
 }
 
-// isMoving reports whether a call of a is in progress and may soon get further. It cannot if a fault holds its
-// client up, or if it has settled down to wait for the lock: it polls, or is quiet after a request.
+// isStopped reports whether a fault stops the call of a that is in progress. That is a fault of its whole client,
+// or one that has hit a request since the call began. An earlier request is no reason for the call to wait.
+func (p *player) isStopped(a *executor.Acquisition) bool {
+	client := a.Status().Client
+	began := p.began
+	for _, t := range p.threads {
+		if t.last.Acquisition == a {
+			began = t.last.began
+		}
+	}
+	hit := slices.ContainsFunc(p.Requests(client, began), func(q wire.Request) bool { return q.Fault != "" && q.Answered == 0 })
+	return p.anyFault(func(in *injection) bool { return in.holdsUp(client) && (hit || !in.Effect.Info().OnMessage()) })
+}
+
+// isMoving reports whether a call of a is in progress and may soon get further. It cannot if a fault stops
+// it, or if it has settled down to wait for the lock: it polls, or is quiet after a request.
 func (p *player) isMoving(a *executor.Acquisition) bool {
 	s := a.Status()
 	switch {
-	case !s.Busy || p.isHeldUp(s.Client):
+	case !s.Busy || p.isStopped(a):
 		return false
 	case s.State != executor.Waiting || s.Asked == 0:
 		return true

@@ -30,6 +30,11 @@ type injection struct {
 // hits reports whether the fault is aimed at the client, or at all clients.
 func (in *injection) hits(client int) bool { return in.Target == client || in.Target == fault.Store }
 
+// holdsUp reports whether the fault, which has fired, still blocks the client or one of its messages.
+func (in *injection) holdsUp(client int) bool {
+	return in.hits(client) && !in.ended && (in.Effect.Info().Blocks || in.Impact() == fault.Kills)
+}
+
 // watchers returns the steps for which racefile.WatchFrom gives j and chained.
 func (p *player) watchers(j int, chained bool) (all []int) {
 	for i := j; i < len(p.race.Steps); i++ {
@@ -96,9 +101,7 @@ func (p *player) wasHit(client int) bool {
 
 // isHeldUp reports whether a fault now keeps the client, or one of its calls, from making progress.
 func (p *player) isHeldUp(client int) bool {
-	return p.anyFault(func(in *injection) bool {
-		return in.hits(client) && !in.ended && (in.Effect.Info().Blocks || in.Impact() == fault.Kills)
-	})
+	return p.anyFault(func(in *injection) bool { return in.holdsUp(client) })
 }
 
 // isWatched reports whether a fault is waiting for a request of the client.
@@ -121,7 +124,7 @@ func (p *player) inject(i int) error {
 	})
 	switch in := p.state(i); {
 	case in.err != nil:
-		return fmt.Errorf("%s cannot be played with %s on %s: %w", s, p.scenario.Subject, p.scenario.Backend, in.err)
+		return p.impossible(s, in.err)
 	case !in.fired && !s.Optional:
 		return p.missed(in)
 	case in.Span() == fault.Recovering && !s.Ended:
@@ -131,6 +134,11 @@ func (p *player) inject(i int) error {
 	return nil
 }
 
+// impossible returns the error of a step whose fault cannot be injected.
+func (p *player) impossible(s racefile.Step, why error) error {
+	return fmt.Errorf("%s cannot be played with %s on %s: %w", s, p.scenario.Subject, p.scenario.Backend, why)
+}
+
 // missed says why a fault has not fired.
 func (p *player) missed(in injection) unreached {
 	log := p.Log(p.began)
@@ -138,6 +146,13 @@ func (p *player) missed(in injection) unreached {
 		return unreached(fmt.Sprintf("the server's protocol has no %s at %s", in.Effect, log[i].Op))
 	}
 	why := "no such request came; " + p.traffic(in.Target, in.armedAt)
+	names := []string{"read", "write", "request"}
+	for _, q := range p.Requests(in.Target, p.began) {
+		names = append(names, q.Op)
+	}
+	if near := fault.Nearest(in.Op, names); near != "" && near != in.Op {
+		why = fmt.Sprintf("did you mean %q? %s", near, why)
+	}
 	earlier := slices.DeleteFunc(log, func(q wire.Request) bool { return q.Sent >= in.armedAt })
 	if before := executor.CountOps(earlier, in.Target); before != executor.CountOps(nil, 0) {
 		why += ", and in earlier steps " + before
@@ -154,23 +169,29 @@ func (p *player) missed(in injection) unreached {
 // and their clients have reacted, so that the next step sees the effect.
 func (p *player) end(s racefile.Step) error {
 	for _, i := range s.Ends {
+		in := p.state(i)
+		before := p.underWay(in)
 		if err := p.endFault(i); err != nil {
 			return err
 		}
-	}
-	for _, i := range s.Ends {
-		in := p.state(i)
-		delays := in.Effect == fault.DelayRequest || in.Effect == fault.DelayReply
-		underWay := func(q wire.Request) bool {
-			// Only the first of these is sure to come, because the sender may have stopped listening.
-			return delays && in.hits(q.Client) && q.Fault == in.Effect && q.Sent <= in.firedAt && q.Replied == 0
-		}
-		p.await(p.brief(), func() bool { return !slices.ContainsFunc(p.Log(in.armedAt), underWay) })
+		// The wait is in vain if the message is behind another one, or its receiver has gone.
+		p.await(p.brief(), func() bool { return before == 0 || p.underWay(in) < before })
 	}
 	p.await(p.brief(), func() bool { return !slices.ContainsFunc(p.all, p.isMoving) })
 	// Ask at once. A library may call its lease valid after a pause, but only until its next renewal fails.
 	p.askAll()
 	return nil
+}
+
+// underWay counts the messages that faults like in have delayed, and that have not had their effect yet.
+func (p *player) underWay(in injection) (n int) {
+	for _, q := range p.Log(in.armedAt) {
+		waits := q.Fault == fault.DelayRequest && q.Replied == 0 || q.Fault == fault.DelayReply && q.Answered == 0
+		if in.fired && waits && q.Fault == in.Effect && q.Client == in.Target {
+			n++
+		}
+	}
+	return n
 }
 
 // endFault ends the fault of the step with index i, unless it has ended or was never armed.

@@ -40,14 +40,14 @@ func Play(ctx context.Context, lab *executor.Lab, subject subjects.Subject, s sc
 	s.Clients = race.Clients()
 	s = s.WithVariant(subject)
 	p := &player{
-		race: race, scenario: s, profile: assumedProfile(race, subject, s),
+		race: race, scenario: s, profile: assumedProfile(race, subject, s), subject: subject,
 		locks: map[string]string{}, threads: map[racefile.Thread]*thread{}, cold: map[int]bool{},
 		faults: make([]injection, len(race.Steps)),
 	}
 	p.Timing = limits.NewTiming(p.profile, s.TTL.D())
 	p.queries = executor.Queries{Every: timing.QueryEvery(p.Lease), DeadlinesMove: subject.ContractFor(s.Promises(subject)).Lease != history.Fixed}
 	var r *executor.Result
-	spec := p.runSpec(subject)
+	spec := p.runSpec()
 	spec.Play = func(d *executor.Driver) error {
 		p.Driver, p.began = d, d.Now()
 		err := p.play()
@@ -55,6 +55,10 @@ func Play(ctx context.Context, lab *executor.Lab, subject subjects.Subject, s sc
 		return errors.Join(err, p.endAll())
 	}
 	err = lab.Run(ctx, spec)
+	if errors.Is(err, errors.ErrUnsupported) && p.Driver == nil && spec.Fault.Effect != "" { // the Lab checks that fault first
+		i := slices.IndexFunc(race.Steps, func(step racefile.Step) bool { return step.FaultIn(s.TTL.D()) == spec.Fault })
+		err = p.impossible(race.Steps[i], err)
+	}
 	if errors.Is(err, sim.ErrStuck) && p.Driver != nil {
 		p.skip("the subject loops forever, or blocks outside of its Runtime and Store")
 		r = p.result(true)
@@ -69,6 +73,7 @@ type player struct {
 	// Timing has the checker's time limits, from which the player derives its waits.
 	limits.Timing
 	race     *racefile.Race
+	subject  subjects.Subject
 	scenario scenario.Scenario
 	profile  history.Profile
 	// began is the Driver's time at the first step.
@@ -90,8 +95,8 @@ type player struct {
 }
 
 // runSpec returns the world that the race needs, without a generator.
-func (p *player) runSpec(subject subjects.Subject) executor.RunSpec {
-	spec := executor.RunSpec{Subject: subject, Scenario: p.scenario, Placement: executor.Fresh}
+func (p *player) runSpec() executor.RunSpec {
+	spec := executor.RunSpec{Subject: p.subject, Scenario: p.scenario, Placement: executor.Fresh}
 	for _, s := range p.race.Steps {
 		f := s.FaultIn(p.scenario.TTL.D())
 		if f.Effect == fault.ClockOffset || f.Effect == fault.ClockJump {
