@@ -146,9 +146,11 @@ func (e *engine) raceJob(text string, done func(report)) *job {
 	return j
 }
 
-// raceLeases is for how many leases the races on a real server may delay the end of a run. Most take one or two.
-// A lock that stays taken counts as stuck only after about seven.
-const raceLeases = 10
+// raceLimit returns for how long the races on a real server may delay the end of a run. Most take one or two
+// leases. But one that shows a stuck lock must outlast the checker's longest time limit, after its other steps.
+func (e *engine) raceLimit() time.Duration {
+	return 2 * limits.NewTiming(e.Profile, e.scenario.TTL.D()).LivenessTimeout(limits.ThisClient)
+}
 
 // retellAll plays the candidates that the findings still need. The probes must have ended.
 func (e *engine) retellAll(ctx context.Context) {
@@ -175,7 +177,7 @@ func (e *engine) playOpen(ctx context.Context, all ...*retelling) {
 	}
 	limit := history.Forever
 	if !e.simulated() {
-		limit = raceLeases * max(defaultTTL, limits.NewTiming(e.Profile, e.scenario.TTL.D()).Period)
+		limit = e.raceLimit()
 		defer time.AfterFunc(limit, func() { cancel(tooLong(limit)) }).Stop()
 	}
 	for _, t := range all {
