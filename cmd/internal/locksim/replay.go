@@ -67,7 +67,7 @@ into a scenario must fire, or the exit code is 2.
 FILE may be - for standard input.`,
 		Example: `  locksim replay incident.race --backend nats --subject exec:./adapter
   locksim replay nats-get-put
-  locksim replay nats-get-put --print >my.race
+  locksim replay nats-get-put --print
   locksim replay runs/natslock-sim-6 --shrink --out small`,
 		Args: cli.Args("FILE|RACE|DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },

@@ -35,6 +35,7 @@ func TestSecretsStayOutOfErrors(t *testing.T) {
 			}
 		}
 	}
+	t.Setenv("LOCKPROOF_NATS_URL", "")
 	wantRejected(t, "pass it in the environment", "run", "--backend", "nats", "--subject", "exec:./lock redis://u:S3CRET@host")
 }
 
