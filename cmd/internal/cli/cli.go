@@ -108,7 +108,7 @@ func Prepare(root *cobra.Command) {
 		root.Args, root.RunE = knownCommand, showHelp
 	}
 	root.SetFlagErrorFunc(flagError)
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), "FlagUsages |", "FlagUsagesWrapped 80 |"))
+	root.SetUsageTemplate(usageTemplate(root.UsageTemplate()))
 	root.PersistentPreRunE = beginCommand
 	root.SetHelpCommand(helpCommand())
 	root.InitDefaultCompletionCmd()
@@ -185,7 +185,9 @@ func flagError(cmd *cobra.Command, err error) error {
 		return fmt.Errorf("--%s needs a value: %s", missing.GetFlag().Name, usage)
 	}
 	var names []string
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })
+	for _, f := range visible(cmd.Flags()) {
+		names = append(names, "--"+f.Name)
+	}
 	return fmt.Errorf("%w; %s takes %s", err, cmd.CommandPath(), strings.Join(names, ", "))
 }
 

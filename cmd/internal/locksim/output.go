@@ -38,7 +38,7 @@ type outputFlags struct {
 }
 
 func (f *outputFlags) register(fl *pflag.FlagSet) {
-	cli.OutputVar(fl, &f.dir, "out", "run folder to write (default runs/SUBJECT-BACKEND-SEED)", setAside)
+	cli.OutputVar(fl, &f.dir, "out", "run `folder` to write (default runs/SUBJECT-BACKEND-SEED)", setAside)
 	f.registerResults(fl)
 }
 
@@ -51,7 +51,7 @@ func (f *outputFlags) registerResults(fl *pflag.FlagSet) {
 
 // resultVar defines a flag that names a file to which to write something.
 func resultVar(fl *pflag.FlagSet, path *string, name, what string) {
-	cli.OutputVar(fl, path, name, "write "+what+" to this file, - for standard output", cli.EmptyFile(report.Written))
+	cli.OutputVar(fl, path, name, "write "+what+" to this `file`, - for stdout", cli.EmptyFile(report.Written))
 }
 
 // setAside is the cli.Withdraw of --out. A run is kept, because it may be the only record of a rare failure.

@@ -55,40 +55,13 @@ func probeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "probe [-- COMMAND...]",
 		Short: "Try every fault at every request of a lock",
-		Long: `Probe runs every short sequence of a lock's calls. It then injects each fault at
-each of their requests: a delay, a lost reply, a pause, a crash, a clock jump
-and others, followed by further calls. It needs no promises from the lock. Each
-finding is shrunk, and at once shown as the requests that led to it. A violation
-counts at first sight, unless a stall of the host could explain it.
-
-A limitation is harm that follows from what the lock declares and from what its
-API lacks, such as a paused holder without a deadline that outlives its lease.
-A warning is a brief fault that costs a lease or blocks the lock. Both are
-reported, but do not fail the run.
-
-With --subject given twice, the clients alternate between the two, as in a
-rolling upgrade. All probes then run twice, so that faults hit each subject.
-On a real server, the probes of the two subjects take turns.
-
-The probes that most often find bugs run first. If --budget ends before the
-probes do, the result says how many were not tried, and is never OK.
-
-With --fast-forward, the programs and their server run on a clock that skips
-to the next timeout whenever all of them sleep, so a lease of minutes or hours
-need not be shortened. locksim replay repeats a finding in real time.
-
-A baseline lists known findings, one per line, so that only new ones fail the
-run. An ID alone accepts its whole finding. --update-baseline writes "ID only"
-or "ID covers ID2 ID3", which accept just the failures that were seen.
-
-` + lookup.ApplicationHelp,
-		Example: `  locksim probe --subject natslock
+		Long: `Probe injects each fault at each request of a lock, and shows the steps that
+led to each failure. It tests a library, or replicas of a program after --.
+The guides are probe.md, singleton.md and tasks.md in docs/guides.`,
+		Example: `  locksim probe --subject natslock --only release/
   locksim probe --backend redis --subject 'exec:python3 mylock.py'
   locksim probe --backend etcd --work '^tick' -- etcdctl lock {lock} ./job
-  locksim probe --backend redis --task '^begin (\S+)' -- ./scheduler
-  locksim probe --subject natslock --list
-  locksim probe --subject natslock --only release/
-  locksim probe --subject natslock --baseline known.txt --update-baseline`,
+  locksim probe --backend redis --task '^begin (\S+)' -- ./scheduler`,
 		Args: f.application.Args,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if list {
@@ -98,32 +71,43 @@ or "ID covers ID2 ID3", which accept just the failures that were seen.
 		},
 	}
 	f.register(cmd.Flags())
-	cmd.Flags().BoolVar(&f.fastForward, "fast-forward", false, "skip the time in which all programs sleep, to test long leases (Linux on amd64)")
-	cmd.Flags().BoolVar(&list, "list", false, "only measure the lock, and print the names of its probes in their order")
+	cmd.Flags().BoolVar(&f.fastForward, "fast-forward", false, "skip idle time, to test long leases (Linux on amd64)")
+	cmd.Flags().BoolVar(&list, "list", false, "only measure the lock, and print the names of its probes")
+	groupProbeFlags(cmd)
 	registerCompletions(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("only", cobra.NoFileCompletions)
 	return cmd
+}
+
+// groupProbeFlags sorts the flags in the help by the kind of subject that can use them.
+func groupProbeFlags(cmd *cobra.Command) {
+	cli.GroupFlags(cmd, "For a library:", "subject", "processes", "depth")
+	cli.GroupFlags(cmd, "For a program with a leader:", "work", "lease")
+	cli.GroupFlags(cmd, "For a program with tasks, which post to $LOCKPROOF_WORK or print lines:",
+		"task", "done", "delivery", "exclusive", "longest-task")
+	cli.GroupFlags(cmd, "For both kinds of program:", "setup", "load", "env", "max-clock-skew")
+	cli.GroupFlags(cmd, "For all:", "backend", "ttl", "only", "list", "budget", "fail-fast", "fast-forward",
+		"strict", "baseline", "update-baseline", "out", "json", "junit", "verbose", "help")
 }
 
 func (f *probeFlags) register(fl *pflag.FlagSet) {
 	f.set = fl
 	f.registerSubject(fl)
 	lookup.BackendVar(fl, &f.backend, scenario.BackendSim, backendUsage)
-	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request; for a program after --, the lease that it uses")
+	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "the lease that a library is asked for (default 1s), or that a program uses")
+	fl.Lookup("ttl").DefValue = "" // a program has none
 	registerProcesses(fl, &f.processes)
 	fl.BoolVar(&f.strict, "strict", false, "treat warnings and limitations as violations")
-	fl.BoolVar(&f.failFast, "fail-fast", false,
-		"stop at the first confirmed violation that the baseline does not accept; a library is measured to the end first")
-	fl.DurationVar(&f.budget, "budget", 0, "stop after this long, if the probes have not ended by then")
-	fl.IntVar(&f.depth, "depth", script.Depth, "run all scripts of a library with up to this many calls; each further call gives about ten times as many")
+	fl.BoolVar(&f.failFast, "fail-fast", false, "stop at the first confirmed violation that is new")
+	fl.DurationVar(&f.budget, "budget", 0, "stop after this long; a run that is cut short is not OK")
+	fl.IntVar(&f.depth, "depth", script.Depth, "run all scripts of up to this many calls")
 	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
-	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
-	fl.StringArrayVar(&f.only, "only", nil,
-		"run only the probe with this `name` or in this finding's ID, or else those that begin with it; may be repeated")
+	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, or create it")
+	fl.StringArrayVar(&f.only, "only", nil, "run a probe by its `name`, prefix or finding (repeatable)")
 	f.application.Register(fl)
 	f.output.register(fl)
-	fl.Lookup("out").Usage = "run folder to write (default runs/SUBJECT-BACKEND-probe)"
-	fl.Lookup("verbose").Usage = "print every step of each finding, and the probes that were not reached"
+	fl.Lookup("out").Usage = "run `folder` (default runs/SUBJECT-BACKEND-probe)"
+	fl.Lookup("verbose").Usage = "print every step, and the probes that were not reached"
 }
 
 // findingID matches the ID of a finding, with the name of its probe as the group. The requests at its end may have commas.

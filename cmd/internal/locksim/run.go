@@ -131,7 +131,7 @@ func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 const backendUsage = "sim, a server (see locksim list), tcp://HOST:PORT[,...] or none"
 
 func registerProcesses(fl *pflag.FlagSet, processes *bool) {
-	fl.BoolVar(processes, "processes", false, "on a real server, run each client as a process, which can be paused and killed")
+	fl.BoolVar(processes, "processes", false, "on a real server, run clients as processes, to pause and kill")
 }
 
 var errProcessesNeedServer = errors.New("--processes needs a real server: select one with --backend")

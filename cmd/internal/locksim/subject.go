@@ -22,7 +22,7 @@ type subjectFlags struct {
 
 func (f *subjectFlags) registerSubject(fl *pflag.FlagSet) {
 	fl.StringArrayVar(&f.given, "subject", []string{"reference"},
-		"lock under test: a `name` from locksim list, or a program that speaks the subject protocol (exec:COMMAND); if given twice, the clients alternate")
+		"a `name` from locksim list, or exec:COMMAND for an adapter; if given twice, the clients alternate")
 	fl.Lookup("subject").DefValue = `"reference"`
 }
 

@@ -86,13 +86,15 @@ A finished sweep of probes is not reused: the same command runs it again.`,
 		Example: "  locksim sweep start --local 4 --seeds 100000",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.start(cmd) },
 	}
-	f.probes.addTo(cmd, []string{"subject", "ttl", "out", "json", "junit", "verbose"},
-		[]string{"faults", "clock-rate", "clients", "locks", "renew", "duration", "max-clock-drift", "workers", "workload", "seed", "seeds", "range"})
+	seedsOnly := []string{"seed", "seeds", "faults", "clock-rate", "clients", "locks", "renew", "duration", "max-clock-drift", "workload", "workers", "range"}
+	f.probes.addTo(cmd, []string{"subject", "ttl", "out", "json", "junit", "verbose"}, seedsOnly)
+	cli.GroupFlags(cmd, "For seeds, and not with --probe:", seedsOnly...)
 	fl, settings := cmd.Flags(), pflag.NewFlagSet("settings", pflag.ContinueOnError)
 	f.registerSettings(settings)
 	fl.AddFlagSet(settings) // all but --ttl, which it has
 	fl.Lookup("ttl").DefValue, fl.Lookup("ttl").Usage = "10s; 1s with --probe", "lease duration"
-	fl.Lookup("out").Usage, fl.Lookup("verbose").Usage = "run folder to write (default one in runs/)", "print all details"
+	fl.Lookup("out").Usage, fl.Lookup("verbose").Usage = "run `folder` to write (default one in runs/)", "print all details"
+	fl.Lookup("duration").Usage = "length of the fault phase (default 2m)"
 	workers := fl.Lookup("workers")
 	f.workers, workers.DefValue, workers.Usage = 1, "1", "number of parallel simulations in each worker of --local"
 	f.seed.register(fl, "first seed")
@@ -102,7 +104,7 @@ A finished sweep of probes is not reused: the same command runs it again.`,
 	fl.IntVar(&f.local, "local", 0, "number of workers to start on this host")
 	fl.IntVar(&f.rangeSize, "range", sweepDefaultRange, "number of seeds that a worker takes at a time")
 	fl.DurationVar(&f.workerTimeout, "worker-timeout", sweepDefaultWorkerTimeout, "how long a worker may be silent before its work is reassigned")
-	fl.IntVar(&f.runsMB, "runs-mb", sweepDefaultRunsMB, "server space for the run folders of failed seeds, in MB")
+	fl.IntVar(&f.runsMB, "runs-mb", sweepDefaultRunsMB, "server space for the runs of failed seeds or of probes, in MB")
 	registerCompletions(cmd)
 	return cmd
 }

@@ -20,51 +20,22 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
-// ApplicationHelp describes the command after "--".
-const ApplicationHelp = `After --, an unmodified program runs as replicas, of which only one may work.
-Each has its own proxy, which it finds in the usual variables, such as
-KUBECONFIG, DATABASE_URL and REDIS_URL, or by these placeholders:
-
-  {url} {address} {host} {port} {user} {password} {kubeconfig}   its server
-  {lock} {namespace} {shared}     names and a directory that the replicas share
-  {name} {dir} {free-port}        its own name, directory and port
-  {ttl} {ttl-ms}                  --ttl as a number of seconds or milliseconds
-
---load finds the first {free-port} of each replica in {dir}/../*/port-1.
-
---ttl declares the length of the program's lease. Work after a lease has ended
-is a violation; where that end is only a guess, a rival must work beside it.
---lease declares its kind. Harm that this kind cannot prevent is a limitation.
---work matches a request as TEXT and as "TEXT -> REPLY". A write that the store
-refuses is no work, and neither is the start of an SQL transaction.
-
-Without --work, the replicas take turns at tasks, as schedulers and queue
-workers do. A task posts its ID to the URL in LOCKPROOF_WORK, which answers when
-the task is done, or else prints lines that match --task and --done. Each task
-must run once, none may be lost, and each replica must go on taking tasks. --ttl
-is then how long the task of a dead replica may wait. If --load prints the ID of
-each task that it has submitted, each must begin. On Kubernetes, a program has
-a leader unless a flag such as --delivery says that it has tasks.
-
-The program, --setup and --load get an empty HOME and few of your variables,
-such as PATH. --env passes more. This is no sandbox.`
-
 // ApplicationFlags are the flags and arguments that describe an application.
 type ApplicationFlags struct{ subjects.Application }
 
 // Register registers the flags.
 func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.Work, "work", "", "a `regexp` for the lines of output, or the requests, that are the program's work")
-	fl.StringVar(&f.Task, "task", "", "like --work, a `regexp` for the beginning of a task; its group is the task's ID")
-	fl.StringVar(&f.Done, "done", "", "like --task, a `regexp` for the end of a task")
-	fl.StringVar((*string)(&f.Delivery), "delivery", "", "the `guarantee` for an interrupted task: at-least-once (default) or at-most-once")
-	fl.BoolVar(&f.Exclusive, "exclusive", false, "the tasks are runs of one job, and no two of them may overlap")
-	fl.DurationVar((*time.Duration)(&f.LongestTask), "longest-task", 0, "how long a task may take; harm from a task that is no slower is a violation")
-	fl.StringVar((*string)(&f.Lease), "lease", "", "the `kind` of the program's lease: fixed, renewed, connection or permanent")
-	fl.DurationVar((*time.Duration)(&f.MaxClockSkew), "max-clock-skew", 0, "how far the wall clocks of the program's hosts may differ, if it needs synchronized clocks")
-	fl.StringVar(&f.Setup, "setup", "", "a shell `command` that prepares the server for the program")
-	fl.StringVar(&f.Load, "load", "", "a shell `command` that gives the program work; it is repeated when it exits")
-	fl.StringArrayVar(&f.Env, "env", nil, "pass the variable `NAME[=VALUE]` to the program, --setup and --load (repeatable)")
+	fl.StringVar(&f.Work, "work", "", "a `regexp` for the lines or requests that are the leader's work")
+	fl.StringVar(&f.Task, "task", "", "a `regexp` for a task's beginning; its group is the ID")
+	fl.StringVar(&f.Done, "done", "", "a `regexp` for a task's end; its group is the ID")
+	fl.StringVar((*string)(&f.Delivery), "delivery", "", "the `guarantee`: at-least-once (default), at-most-once")
+	fl.BoolVar(&f.Exclusive, "exclusive", false, "the tasks are runs of one job, and must not overlap")
+	fl.DurationVar((*time.Duration)(&f.LongestTask), "longest-task", 0, "how long a task may take without harm")
+	fl.StringVar((*string)(&f.Lease), "lease", "", "the `kind` of lease: fixed, renewed, connection or permanent")
+	fl.DurationVar((*time.Duration)(&f.MaxClockSkew), "max-clock-skew", 0, "how far the wall clocks of its hosts may differ")
+	fl.StringVar(&f.Setup, "setup", "", "a shell `command` that prepares the server")
+	fl.StringVar(&f.Load, "load", "", "a shell `command`, repeated, that gives it work")
+	fl.StringArrayVar(&f.Env, "env", nil, "pass `NAME[=VALUE]` to all commands (repeatable)")
 }
 
 // Args is a cobra.PositionalArgs that takes the arguments after "--" for the command, and --ttl for its lease.
