@@ -1,5 +1,5 @@
 name: Lockproof
-description: Probes a distributed lock or an application with locksim, and fails unless the verdict is ok. Needs a Linux runner.
+description: Probes a distributed lock or an application with locksim, and fails unless the verdict is ok, or compares the speed of two versions of a lock. Needs a Linux runner.
 
 inputs:
   subject:
@@ -17,8 +17,14 @@ inputs:
   baseline:
     description: A file that lists accepted findings, as written by locksim probe --update-baseline.
     default: ""
+  against:
+    description: An earlier version of the subject. The action then does not probe, but fails if the subject is slower or sends more requests (lockbench peers).
+    default: ""
+  max-regression:
+    description: With against, how much worse the subject may be.
+    default: 10%
   args:
-    description: More flags for locksim probe, separated by white space, such as "--env NAME" to pass a variable to the application. Quotes are not interpreted.
+    description: More flags for locksim probe or lockbench peers, separated by white space, such as "--env NAME" to pass a variable to the application. Quotes are not interpreted.
     default: ""
   build:
     description: A shell command to run first, with locksim and lockbench in PATH, such as "locksim init --out bin --build mylock".
@@ -64,7 +70,7 @@ runs:
     - name: Build locksim
       shell: bash
       run: '"$GITHUB_ACTION_PATH/.ci/action" install'
-    - name: Probe the lock
+    - name: Test the lock
       id: probe
       shell: bash
       env:
@@ -73,6 +79,8 @@ runs:
         INPUT_WORK: ${{ inputs.work }}
         INPUT_BACKEND: ${{ inputs.backend }}
         INPUT_BASELINE: ${{ inputs.baseline }}
+        INPUT_AGAINST: ${{ inputs.against }}
+        INPUT_MAX_REGRESSION: ${{ inputs.max-regression }}
         INPUT_ARGS: ${{ inputs.args }}
         INPUT_BUILD: ${{ inputs.build }}
         SERVER_JAVA_HOME: ${{ steps.java.outputs.path }}

@@ -11,8 +11,8 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 )
 
-// errFailed means that a result was printed that fails the command: two holders at once, or needs
-// that no setting meets.
+// errFailed means that a result was printed that fails the command: two holders at once, a regression,
+// or needs that no setting meets.
 const errFailed = cli.ExitError(1)
 
 // errUnknown means that a result was printed of which some part is missing or cannot be trusted.
@@ -32,8 +32,8 @@ locksim can test, with or without faults, and advises on lease settings.
 
 Exit codes:
   0  success
-  1  two holders at once, or no setting meets the needs
-  2  unknown: interrupted, too few samples, or the host was overloaded
+  1  two holders at once, a regression, or no setting meets the needs
+  2  unknown: interrupted, too few samples, too much noise, or an overloaded host
   3  could not run, or could not write a result
 A crash ends it with SIGABRT, which a shell reports as 134 (Windows: 2).`,
 		Example: `  lockbench acquire --latency 0,10ms,50ms

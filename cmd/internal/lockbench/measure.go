@@ -16,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
@@ -186,76 +185,4 @@ is checked. Clock skew is not tried.`,
 	listVar(fl, &c.Renewals, bench.ParseRenewal, "renew",
 		"renewal intervals, as times or fractions of the ttl (default 1/3; for other libraries then 1/10)")
 	return cmd
-}
-
-func peersCommand() *cobra.Command {
-	f := targetFlags{defaults: true}
-	var faults faultFlags
-	var c bench.PeersConfig
-	var names []string
-	cmd := &cobra.Command{
-		Use:   "peers",
-		Short: "Compare locks on one server",
-		Long: `Peers compares other locks with the reference lock: on the same server, with the
-same ttl, in turns. A lib: subject otherwise keeps its library's defaults. If
-the backend has no store for the reference, the first subject takes its place.
-
-Beside the times it shows the round trips until a free lock is granted (trips),
-and the requests of all clients for each grant, with the release (reqs).
-
-Order has a price. So libraries that serve their waiters in order, as etcd's
-Mutex does, are compared with reference/fair. To choose yourself, give reference
-or reference/fair as the first subject.`,
-		Example: `  lockbench peers --backend etcd
-  lockbench peers --backend etcd --subject reference
-  lockbench peers --subject reference --subject reference/fair
-  lockbench peers --backend redis --subject 'exec:python3 adapter.py'`,
-		Args: cli.Args(),
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			c.Faults, err = faults.one(cmd)
-			if err := cmp.Or(err, cli.Positive(cmd, "ttl", "renew", "clients", "samples"), lookup.CheckBackend(f.backend)); err != nil {
-				return err
-			}
-			f.subject, names = choosePeers(f.backend, names)
-			if len(names) > 1 && !f.hasStore() {
-				f.subject, names = names[0], names[1:]
-			}
-			if len(names) == 0 {
-				return fmt.Errorf("backend %s has no built-in peer; name one with --subject", f.backend)
-			}
-			f.processes = f.canRunProcesses() // so that no lock saves the cost of being a process
-			f.peers = names
-			for _, name := range names {
-				peer, err := f.find(cmd.Context(), name)
-				if err != nil {
-					return err
-				}
-				c.Peers = append(c.Peers, peer)
-			}
-			return measure(cmd, &f, &c, &c.Target, bench.Peers)
-		},
-	}
-	fl := cmd.Flags()
-	f.register(fl)
-	f.registerLease(fl)
-	faults.register(fl, bench.Conditions()...)
-	fl.StringArrayVar(&names, "subject", nil, "lock to compare, may be repeated: "+subjectUsage+" (default: the built-in peers of the backend)")
-	fl.IntVar(&c.Clients, "clients", bench.DefaultClients, "number of clients for hand-off and burst")
-	fl.IntVar(&c.Samples, "samples", bench.DefaultPeersSamples,
-		"acquires to time per lock and case, in rounds of up to 100; each round also adds 30 failovers")
-	return cmd
-}
-
-// choosePeers returns the reference lock to compare with, and its peers, given the values of --subject.
-func choosePeers(backend string, given []string) (first string, peers []string) {
-	peers = slices.Clone(given)
-	if len(peers) > 0 && (peers[0] == reference.Name || peers[0] == reference.Fair().Name) {
-		first = peers[0]
-		peers = peers[1:]
-	}
-	if len(peers) == 0 {
-		peers = lookup.Peers(backend)
-	}
-	first = cmp.Or(first, lookup.Counterpart(peers))
-	return first, slices.DeleteFunc(peers, func(name string) bool { return name == first })
 }

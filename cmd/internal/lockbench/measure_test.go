@@ -11,9 +11,12 @@ func TestChoosePeers(t *testing.T) {
 		{"etcd", "", "reference/fair lib:etcd-mutex"},
 		{"etcd", "lib:etcd-mutex", "reference/fair lib:etcd-mutex"},
 		{"etcd", "reference", "reference lib:etcd-mutex"},
-		{"etcd", "lib:etcd-mutex exec:mine", "reference lib:etcd-mutex exec:mine"},
+		{"etcd", "lib:etcd-mutex exec:mine", "lib:etcd-mutex exec:mine"},
 		{"redis", "reference/fair lib:redsync", "reference/fair lib:redsync"},
-		{"redis", "lib:redsync reference", "reference lib:redsync"},
+		{"redis", "lib:redsync reference", "lib:redsync reference"},
+		{"nats", "exec:mine", "reference exec:mine"},
+		{"nats", "exec:mine exec:mine", "exec:mine exec:mine"},
+		{"sim", "reference reference", "reference reference"},
 		{"sim", "reference reference/fair", "reference reference/fair"},
 	} {
 		first, peers := choosePeers(c.backend, strings.Fields(c.given))

@@ -210,10 +210,7 @@ func (c AcquireConfig) labels(r row) []result.Label {
 
 // distribution returns the name under which the row's samples appear in the result.
 func (r row) distribution() string {
-	if r.Case == HandOff {
-		return result.HandOffName
-	}
-	return result.AcquireName
+	return cmp.Or(map[Case]string{HandOff: result.HandOffName, Release: result.ReleaseName}[r.Case], result.AcquireName)
 }
 
 // Acquire measures how long it takes to get a lock. The result has a cell for each combination of
@@ -224,15 +221,7 @@ func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 	}
 	c = c.withDefaults()
 	b := newBenchmark(result.Acquire, c.Target)
-	err := b.forEachRow(ctx, c, func(r row, measure func(*tally) error) error {
-		var t tally
-		if c.Cost {
-			t.cost = new(cost)
-		}
-		err := measure(&t)
-		b.addCell(&t, r.distribution(), err != nil, slices.Concat(c.labels(r), leaseLabels(c.Target))...)
-		return err
-	})
+	err := b.measureRows(ctx, c)
 	return b.finish(ctx, err, acquireAnswer(b.Cells))
 }
 
@@ -261,11 +250,8 @@ func acquireAnswer(cells []result.Cell) string {
 	return sentence(first)
 }
 
-// forEachRow starts the clients, and calls the callback each() for every row of c. It passes the
-// row and a function measure(), which takes the row's samples and adds them to a tally. The
-// callback must call measure() with a tally of its choice. That choice lets Peers collect the
-// samples of several runs in one tally.
-func (b *benchmark) forEachRow(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
+// measureRows starts the clients, and adds a cell for every row of c.
+func (b *benchmark) measureRows(ctx context.Context, c AcquireConfig) error {
 	n := 2 // the number of clients; the uncontended cases need two
 	rows := c.rows()
 	for _, r := range rows {
@@ -273,12 +259,18 @@ func (b *benchmark) forEachRow(ctx context.Context, c AcquireConfig, each func(r
 	}
 	return b.run(ctx, c.Target, n, conditions(c.Faults).skewed(n), func(s *session) error {
 		a := &acquirer{session: s, samples: c.Samples, duration: c.Duration}
-		if err := cmp.Or(s.supported(slices.Concat(c.Faults...)...), a.warmUp()); err != nil {
+		if err := cmp.Or(s.supported(slices.Concat(c.Faults...)...), a.warmUp(math.MaxInt)); err != nil {
 			return err
 		}
 		for i, r := range rows {
 			c.progress(rowStep(i, len(rows), cellName(c.labels(r)), conditions(c.Faults).rowLimit(c.Duration)))
-			if err := each(r, func(t *tally) error { return a.measure(r, t) }); err != nil {
+			var t tally
+			if c.Cost {
+				t.cost = new(cost)
+			}
+			err := a.measure(r, &t)
+			b.addCell(&t, r.distribution(), err != nil, slices.Concat(c.labels(r), leaseLabels(c.Target))...)
+			if err != nil {
 				return err
 			}
 		}
@@ -311,9 +303,10 @@ const (
 	warmUpCycles = 10
 )
 
-// warmUp exercises the clients, and sets a.idleCycle from their last acquires and releases.
-func (a *acquirer) warmUp() (err error) {
-	for end := a.Now() + min(warmUpTime, a.duration); err == nil && (a.idleCycle == 0 || a.Now() < end); {
+// warmUp exercises the clients with at most that many acquires and releases, and sets a.idleCycle from the last.
+func (a *acquirer) warmUp(cycles int) (err error) {
+	end := a.Now() + min(warmUpTime, a.duration)
+	for ; err == nil && cycles > 0 && (a.idleCycle == 0 || a.Now() < end); cycles -= warmUpCycles {
 		a.idleCycle, err = a.cycleTime(warmUpCycles)
 	}
 	return err
@@ -329,25 +322,12 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 		}
 	}
 
-	// Start the faults that last for the whole measurement, such as latency, and see how long an
-	// acquire and release take under them. The partitions, which recur, start further below.
 	steady, recurring := split(r.faults)
-	end, err := a.disturb(steady)
+	end, err := a.beginSteady(r, steady)
 	if err != nil {
 		return err
 	}
 	defer end()
-	a.currentCycle = a.idleCycle
-	if len(steady) > 0 {
-		if a.currentCycle, err = a.cycleTime(3); err != nil {
-			return err
-		}
-	}
-	// Set the time limit for a call. Begin with the limit for acquiring a free lock. Add time for a
-	// partition to end, and for every competing client to have the lock once.
-	a.limit = a.callLimit() +
-		PartitionPeriod*size(r.faults, fault.Partition) +
-		time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
 	switch {
 	case r.contended():
 	case t.cost != nil:
@@ -378,6 +358,27 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 		a.countPerGrant(sp, t.cost)
 	}
 	return cmp.Or(a.Err(), err)
+}
+
+// beginSteady starts the faults of r that last for the whole measurement, such as latency. It sets a.currentCycle
+// and a.limit for them, and returns the function that ends them.
+func (a *acquirer) beginSteady(r row, steady fault.Plan) (end func(), err error) {
+	if end, err = a.disturb(steady); err != nil {
+		return nil, err
+	}
+	a.currentCycle = a.idleCycle
+	if len(steady) > 0 {
+		if a.currentCycle, err = a.cycleTime(3); err != nil {
+			end()
+			return nil, err
+		}
+	}
+	// Set the time limit for a call. Begin with the limit for acquiring a free lock. Add time for a
+	// partition to end, and for every competing client to have the lock once.
+	a.limit = a.callLimit() +
+		PartitionPeriod*size(r.faults, fault.Partition) +
+		time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
+	return end, nil
 }
 
 // A turn, in this file, is one planned acquire in an uncontended case. It names the client that
@@ -427,8 +428,8 @@ func (a *acquirer) countRequests(turns []turn, t *tally) {
 		requests := slices.DeleteFunc(a.Requests(x.client, from), func(r wire.Request) bool { return r.Sent > times.Granted })
 		counts = append(counts, float64(len(requests)))
 	}
-	if n := stats.Median(counts); n > 0 {
-		t.metrics = append(t.metrics, result.Metric{Name: result.RequestsName, Unit: "requests", Value: n, Better: result.LowerIsBetter})
+	if stats.Median(counts) > 0 {
+		t.metrics = append(t.metrics, result.MedianMetric(result.RequestsName, "requests", counts))
 	}
 }
 

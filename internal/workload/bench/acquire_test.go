@@ -67,10 +67,9 @@ func TestAcquireTooFewSamplesGiveNoFigure(t *testing.T) {
 
 func TestPeersSaysWhoIsFaster(t *testing.T) {
 	r := must(t)(bench.Peers(t.Context(), bench.PeersConfig{
-		Target: simulated(builtIn(t, "dynamolock")), Peers: []subjects.Subject{builtIn(t, "reference"), grantAll(t)},
+		Target: simulated(builtIn(t, "dynamolock")), Peers: []subjects.Subject{builtIn(t, "reference"), grantAll(t)}, Samples: 100,
 	}))
-	wantText(t, r.Answer, "Against dynamolock model, reference is faster in hand-off, burst and failover")
-	if !r.Failed || !strings.HasPrefix(r.Answer, "grant-all had two holders at once in hand-off, burst and failover") {
+	if !r.Failed || r.Answer != "grant-all had two holders at once in hand-off, burst and failover." {
 		t.Errorf("failed %v: %s", r.Failed, r.Answer)
 	}
 	for _, c := range r.Cells {
@@ -85,7 +84,8 @@ func TestPeersSaysWhichSettingsWereUsed(t *testing.T) {
 	described := variant(t, "described", nil, nil)
 	described.DescribeSettings = func(s subject.Settings) string { return "Lease " + s.TTL.String() }
 	r := must(t)(bench.Peers(t.Context(), bench.PeersConfig{
-		Target: reference(t), Peers: []subjects.Subject{described, builtIn(t, "dynamolock")}, Samples: 6,
+		Target: reference(t), Peers: []subjects.Subject{described, builtIn(t, "dynamolock")},
+		Cases: []bench.Case{bench.Uncontended}, Samples: 6,
 	}))
 	wantText(t, strings.Join(r.Notes, "\n"), "described: with Lease 2s.\ndynamolock model: offered a poll interval of 200ms")
 }

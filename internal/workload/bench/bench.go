@@ -50,6 +50,8 @@ type Target struct {
 	RenewEvery time.Duration
 	// Progress, if not nil, is called whenever a new part of the benchmark begins.
 	Progress func(Step)
+	// round numbers the repetitions of a measurement, each of which makes other random choices.
+	round int
 }
 
 // A Step is a part of a benchmark that has just begun.
@@ -77,7 +79,7 @@ func (t Target) scenario(clients int) scenario.Scenario {
 		Subject:    t.Subject.Name,
 		Backend:    t.Backend,
 		Clients:    clients,
-		Seed:       1,
+		Seed:       1 + uint64(t.round),
 		Processes:  t.Subject.Program != nil,
 		TTL:        scenario.Duration(cmp.Or(t.TTL, DefaultTTL)),
 		RenewEvery: scenario.Duration(t.RenewEvery),

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// A cost collects the counts for one cell, over all rounds.
+// A cost collects the counts for one cell, or for one of its rounds.
 type cost struct {
 	// roundTrips has the number of round trips of each acquire that was observed by itself.
 	roundTrips []float64
@@ -22,7 +22,7 @@ type cost struct {
 	unknown bool
 }
 
-// countedTurns is the number of acquires whose requests are counted in each round. The median of
+// countedTurns is the number of acquires whose requests are counted for a cell of Acquire. The median of
 // several is not misled by a renewal that happens to be sent during one of them, or by a client whose
 // first acquire differs from the rest.
 const countedTurns = 5
@@ -76,16 +76,25 @@ func (a *acquirer) countRoundTrips(turns []turn, c *cost) {
 	for _, x := range turns {
 		from := a.Now()
 		times, _ := a.cycle(x.client, x.lock, a.limit)
-		if times.Granted == 0 {
-			continue
+		if times.Granted != 0 {
+			a.observeAcquire(x.client, from, times.Granted, c)
 		}
-		own := slices.DeleteFunc(a.sentIn(span{from: from, to: times.Granted}, c), func(r wire.Request) bool {
-			return r.Client != x.client
-		})
-		n := roundTrips(own, times.Granted)
-		c.roundTrips = append(c.roundTrips, float64(n))
-		c.unknown = c.unknown || n == 0
 	}
+}
+
+// observeAcquire adds to c the round trips of a client's acquire, which had the client to itself between the two
+// times. It returns the number of its requests.
+func (a *acquirer) observeAcquire(client int, from, granted time.Duration, c *cost) (requests int) {
+	own := a.sentBy(client, span{from: from, to: granted}, c)
+	n := roundTrips(own, granted)
+	c.roundTrips = append(c.roundTrips, float64(n))
+	c.unknown = c.unknown || n == 0
+	return len(own)
+}
+
+// sentBy is like sentIn, for the requests of one client.
+func (a *acquirer) sentBy(client int, sp span, c *cost) []wire.Request {
+	return slices.DeleteFunc(a.sentIn(sp, c), func(r wire.Request) bool { return r.Client != client })
 }
 
 // roundTrips returns the length of the longest chain of requests in which each was sent after the

@@ -33,9 +33,11 @@ func withReads(t *testing.T, n int) subjects.Subject {
 }
 
 func TestPeersCountsRoundTripsAndRequests(t *testing.T) {
-	r := must(t)(bench.Peers(t.Context(), bench.PeersConfig{Target: simulated(withReads(t, 0)), Peers: []subjects.Subject{withReads(t, 3)}}))
+	r := must(t)(bench.Peers(t.Context(), bench.PeersConfig{
+		Target: simulated(withReads(t, 0)), Peers: []subjects.Subject{withReads(t, 3)}, Samples: 100,
+	}))
 	plain, reading := r.Cells[0], r.Cells[1]
-	for _, name := range []string{result.RoundTripsName, result.RequestsPerGrantName} {
+	for _, name := range []string{result.RequestsName, result.RoundTripsName, result.RequestsPerGrantName} {
 		if got := reading.Value(name) - plain.Value(name); got != 3 {
 			t.Errorf("three reads add %v to %s", got, name)
 		}
@@ -69,11 +71,11 @@ func TestPeersDoesNotCountWhatItCannotSee(t *testing.T) {
 	defer cancel()
 	target := bench.Target{Subject: programs[0], Backend: "none", Backends: []backend.Kind{backend.None()}}
 	target.Progress = func(step bench.Step) {
-		if strings.Contains(step.Text, "exec:b") { // one program is enough
+		if strings.HasPrefix(step.Text, "round 2 ") { // one round is enough
 			cancel()
 		}
 	}
-	r := must(t)(bench.Peers(ctx, bench.PeersConfig{Target: target, Peers: programs[1:], Clients: 2, Samples: 6}))
+	r := must(t)(bench.Peers(ctx, bench.PeersConfig{Target: target, Peers: programs[1:], Cases: []bench.Case{bench.Uncontended}, Samples: 6}))
 	for _, c := range r.Cells {
 		for _, name := range []string{result.RoundTripsName, result.RequestsPerGrantName} {
 			if m, ok := c.Metric(name); ok {

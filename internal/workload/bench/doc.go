@@ -7,7 +7,7 @@
 //   - [Failover] measures how long a failed holder blocks a lock (failover.go, application.go).
 //   - [Tune] searches for the ttl and renewal interval that meet a user's needs (tune.go,
 //     setting.go, service.go, advice.go, forecast.go).
-//   - [Peers] compares several locks on one server (peers.go, cost.go).
+//   - [Peers] compares several locks on one server (peers.go, rounds.go, rating.go, cost.go).
 //
 // Every benchmark is run by package executor, as an [executor.RunSpec]. A benchmark therefore has
 // the same clients, proxies and faults as a run of locksim. Like such a run, it can use the

@@ -1,12 +1,8 @@
 package bench
 
-// This file has the Peers benchmark, which compares several locks. It runs parts of Acquire and
-// Failover for each lock. The first lock is the one in PeersConfig.Target, and the other locks are
-// called its peers. Each peer's median times are compared with those of the first lock.
-//
-// The acquires are measured in three situations, or cases: Uncontended, HandOff and Burst (see
-// Case). They are measured in rounds. In each round, the locks are measured one after another, each
-// in all three cases.
+// This file has the Peers benchmark, which compares several locks. The first lock is the one in
+// PeersConfig.Target, and the other locks are called its peers. rounds.go measures them, and rating.go
+// compares each peer with the first lock.
 
 import (
 	"cmp"
@@ -18,10 +14,19 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
+)
+
+// The cases that only Peers measures.
+const (
+	// Release times the release of a lock for which nobody waits.
+	Release Case = "release"
+	// Crash times the failover after the holder has crashed.
+	Crash Case = result.FailoverName
 )
 
 // PeersConfig configures Peers. Target and Peers are required.
@@ -29,44 +34,44 @@ type PeersConfig struct {
 	// Target is the lock that the peers are compared with. The peers use its backend and its lease
 	// settings.
 	Target
-	// Peers lists the other locks.
+	// Peers lists the other locks. A lock may occur more than once.
 	Peers []subjects.Subject
+	// Cases lists what to measure: Uncontended, Release, HandOff, Burst or Crash. The default is all but Release.
+	// A gate has only Uncontended and Release by default, because the others depend on the chance of polls and
+	// renewals, and take many minutes to be known to within a few percent.
+	Cases []Case
+	// MaxRegression, if not zero, makes the comparison a gate. The result then fails if a time or a number of
+	// requests of a peer exceeds that of the first lock by more than this fraction. It is incomplete if that
+	// cannot be told.
+	MaxRegression float64
 	// Clients is the number of clients for HandOff and Burst. Zero means DefaultClients.
 	Clients int
 	// Faults has the background faults under which all locks are measured; see [Conditions].
 	Faults fault.Plan
-	// Samples is the number of acquires to time for each lock and case. The samples are spread over
-	// several rounds. Zero means DefaultPeersSamples.
+	// Samples is the number of acquires to time for each lock and case in ten rounds. Zero means DefaultSamples.
 	Samples int
 }
 
 const (
-	// DefaultPeersSamples is the default of PeersConfig.Samples, and is enough for two rounds. The
-	// second round measures the locks in reverse order, so that no lock gains from being measured
-	// early or late.
-	DefaultPeersSamples = 2 * roundSamples
-	// roundSamples is the greatest number of samples that one round takes for each lock and case.
-	roundSamples = 100
-	// roundDuration is the time after which a round stops measuring a case, even if samples are
-	// missing.
-	roundDuration = 2 * time.Second
-	// roundFailovers sets the number of failovers that are timed for each lock, which is
-	// roundFailovers times the number of rounds. So asking for more acquires also gives more
-	// failovers. The failovers are all measured after the last round.
-	roundFailovers = 12
+	// maxPeersSamples is the limit of PeersConfig.Samples.
+	maxPeersSamples = 100_000
+	// roundFailovers is the least number of failovers for each lock and round. If acquiresPerFailover times as
+	// many acquires are asked for, there are more.
+	roundFailovers, acquiresPerFailover = 3, 12
 )
 
-const (
-	// minDifference keeps small differences from being reported. One lock is called faster than
-	// another only if the other's median is more than minDifference times its own, and the confidence
-	// intervals of the two medians are disjoint. Disjoint intervals alone would not be enough, because
-	// the locks are measured at different times, and the host's speed may have changed in between.
-	minDifference = 1.1
-	// maxAlike limits the uncertainty with which two locks are called about the same. The upper end
-	// of each median's confidence interval must be at most maxAlike times the lower end of the
-	// other's.
-	maxAlike = 1.25
-)
+func (c PeersConfig) withDefaults() PeersConfig {
+	switch {
+	case len(c.Cases) > 0:
+	case c.MaxRegression > 0:
+		c.Cases = []Case{Uncontended, Release}
+	default:
+		c.Cases = []Case{Uncontended, HandOff, Burst, Crash}
+	}
+	c.Clients = cmp.Or(c.Clients, DefaultClients)
+	c.Samples = cmp.Or(c.Samples, DefaultSamples)
+	return c
+}
 
 // targets returns c.Target, followed by a copy of it for each peer, with the peer as its subject.
 func (c PeersConfig) targets() []Target {
@@ -77,114 +82,221 @@ func (c PeersConfig) targets() []Target {
 	return all
 }
 
-// rounds returns the number of rounds, and the number of samples in each. The rounds are of equal
-// size, so together they may have a few more samples than c asks for.
-func (c PeersConfig) rounds() (n, samples int) {
-	total := cmp.Or(c.Samples, DefaultPeersSamples)
-	n = (total + roundSamples - 1) / roundSamples
-	return n, (total + n - 1) / n
-}
+// roundSamples returns the number of samples that a round takes for each lock and case.
+func (c PeersConfig) roundSamples() int { return (c.Samples + firstRounds - 1) / firstRounds }
 
-// acquireConfig returns what one round measures for the lock t.
-func (c PeersConfig) acquireConfig(t Target) AcquireConfig {
-	_, samples := c.rounds()
-	return AcquireConfig{
-		Target:   t,
-		Cases:    []Case{Uncontended, HandOff, Burst},
-		Clients:  []int{cmp.Or(c.Clients, DefaultClients)},
-		Faults:   []fault.Plan{c.Faults},
-		Samples:  samples,
-		Duration: roundDuration,
-	}
+// roundDuration returns the time after which a round stops measuring a lock in a case, even if samples are missing.
+// It includes a ttl, so that waiters that poll get the lock.
+func (c PeersConfig) roundDuration() time.Duration {
+	const perSample = 20 * time.Millisecond
+	return max(DefaultTTL, c.TTL, time.Duration(c.roundSamples())*perSample)
 }
 
 // Validate checks c without starting a server.
 func (c PeersConfig) Validate() error {
-	const limit = 1000 * roundSamples
-	if c.Samples < 0 || c.Samples > limit {
-		return fmt.Errorf("samples %d is not between %d and %d", c.Samples, result.MinSamples, limit)
+	c = c.withDefaults()
+	if c.Samples > maxPeersSamples {
+		return fmt.Errorf("samples %d is not between %d and %d", c.Samples, result.MinSamples, maxPeersSamples)
 	}
 	if len(c.Peers) == 0 {
 		return errors.New("there is no peer to compare with")
 	}
-	var names []string
 	for _, t := range c.targets() {
-		if err := c.acquireConfig(t).Validate(); err != nil {
+		acquires := AcquireConfig{Target: t, Clients: []int{c.Clients}, Faults: []fault.Plan{c.Faults}, Samples: c.Samples}
+		if err := acquires.Validate(); err != nil {
 			return err
 		}
-		names = append(names, t.Subject.Name)
 	}
-	return checkDistinct("subject", names)
+	return cmp.Or(checkKnown("case", c.Cases, []Case{Uncontended, Release, HandOff, Burst, Crash}), checkDistinct("case", c.Cases))
 }
 
-// Peers compares locks on one server with the same lease. The locks take turns in alternating
-// order, such as A B C, C B A, so that a gradual change in the speed of the host affects all of
-// them alike.
+// A comparison is a run of Peers.
+type comparison struct {
+	*benchmark
+	// c is the configuration, with its defaults filled in.
+	c          PeersConfig
+	contenders []*contender
+	// failovers has the cell of each contender's failovers.
+	failovers map[*contender]result.Cell
+	// labs has a Lab for each way in which the locks need the server to be set up.
+	labs map[serverSetup]*executor.Lab
+}
+
+// A serverSetup is what a lock needs of its server. A Lab restarts its server for a lock with other needs, so
+// such locks can run side by side only in different Labs.
+type serverSetup struct{ realServer, bucketTTL bool }
+
+func newComparison(c PeersConfig) *comparison {
+	p := &comparison{
+		benchmark: newBenchmark(result.Peers, c.Target), c: c.withDefaults(),
+		failovers: map[*contender]result.Cell{}, labs: map[serverSetup]*executor.Lab{},
+	}
+	targets := c.targets()
+	for i, name := range peerNames(targets) {
+		x := &contender{Target: targets[i], name: name, tracks: map[Case]*track{}}
+		setup := serverSetup{x.Subject.RealServer, x.Subject.BucketTTL}
+		p.labs[setup] = cmp.Or(p.labs[setup], &executor.Lab{Backends: c.Backends})
+		x.Lab, x.Progress = p.labs[setup], nil
+		for _, k := range p.c.Cases {
+			x.tracks[k] = new(track)
+		}
+		p.contenders = append(p.contenders, x)
+	}
+	return p
+}
+
+// Peers compares locks on one backend with the same lease, and rates each against the first.
 func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	b := newBenchmark(result.Peers, c.Target)
-	targets := c.targets()
-	rounds, _ := c.rounds()
-	names := peerNames(targets)
-	labels := func(i int, name string) []result.Label {
-		return slices.Concat(
-			[]result.Label{{Key: result.CaseLabel, Value: name}, {Key: result.SubjectLabel, Value: names[i]}},
-			conditions{c.Faults}.labels(c.Faults), leaseLabels(c.Target))
+	p := newComparison(c)
+	r, err := untilDecided(func(rounds int) (rating, error) {
+		err := p.measureUpTo(ctx, rounds)
+		if err != nil {
+			p.c.MaxRegression = 0 // a gate decides only after a planned number of rounds
+		}
+		return rate(p.contenders, p.c.Cases, p.c.MaxRegression), err
+	})
+	p.addCells(r, err != nil)
+	p.addNotes()
+	final, err := p.finish(ctx, err, p.conclude(r))
+	for _, lab := range p.labs {
+		err = errors.Join(err, lab.Close())
 	}
+	return final, err
+}
 
-	// Measure the acquires. Each iteration measures one lock in one round, and every second round
-	// takes the locks in reverse order. "rows" has an element for each case. Each combination of a
-	// case and a lock has one tally, which collects the samples of all rounds. The tally of case
-	// number k and lock number i is tallies[k*len(targets)+i].
-	rows := c.acquireConfig(c.Target).rows()
-	tallies := make([]tally, len(rows)*len(targets))
-	for k := range tallies {
-		tallies[k].cost = new(cost)
-	}
-	var err error
-	for turn := 0; turn < rounds*len(targets) && err == nil; turn++ {
-		i := turn % len(targets)
-		if turn/len(targets)%2 == 1 {
-			i = len(targets) - 1 - i
+// measureUpTo measures the rounds that are missing from the given number.
+func (p *comparison) measureUpTo(ctx context.Context, rounds int) error {
+	failovers := slices.Contains(p.c.Cases, Crash)
+	for ; p.Rounds < rounds; p.Rounds++ {
+		if failovers && len(p.c.Cases) == 1 {
+			continue
 		}
-		t := targets[i]
-		t.Progress = func(Step) {
-			text := fmt.Sprintf("acquires of %s, round %d of %d", names[i], turn/len(targets)+1, rounds)
-			c.progress(Step{Text: text, Done: turn, Total: rounds * len(targets), More: true})
+		text := fmt.Sprintf("round %d of %d", p.Rounds+1, rounds)
+		p.c.progress(Step{Text: text, Done: p.Rounds, Total: rounds, More: failovers || p.c.MaxRegression > 0})
+		if err := p.measureRound(ctx, p.Rounds); err != nil {
+			return err
 		}
-		err = b.forEachRow(ctx, c.acquireConfig(t), func(r row, measure func(*tally) error) error {
-			return measure(&tallies[slices.Index(c.acquireConfig(t).Cases, r.Case)*len(targets)+i])
-		})
 	}
-	for k := range tallies {
-		r := rows[k/len(targets)]
-		if tallies[k].cost.unknown {
-			b.Notef("The requests of %s are unknown (-) where they could not all be seen.", names[k%len(targets)])
-		}
-		b.addCell(&tallies[k], r.distribution(), err != nil, labels(k%len(targets), string(r.Case))...)
+	if failovers {
+		return p.measureFailovers(ctx, rounds)
 	}
+	return nil
+}
 
-	// Measure the failovers, one lock after another.
-	for i := 0; i < len(targets) && err == nil; i++ {
-		t := targets[i]
-		t.Progress = func(Step) { c.progress(rowStep(i, len(targets), "failover of "+names[i], 0)) }
-		f := FailoverConfig{
-			Target:   t,
-			Failures: []fault.Effect{fault.Crash},
-			Faults:   []fault.Plan{c.Faults},
-			Samples:  rounds * roundFailovers,
+// labels returns the labels of the cell of x in the case k.
+func (p *comparison) labels(x *contender, k Case) []result.Label {
+	return slices.Concat(
+		[]result.Label{{Key: result.CaseLabel, Value: string(k)}, {Key: result.SubjectLabel, Value: x.name}},
+		conditions{p.c.Faults}.labels(p.c.Faults), leaseLabels(p.c.Target))
+}
+
+// addCells makes a cell of each track. If partial is true, the measurement was cut short.
+func (p *comparison) addCells(r rating, partial bool) {
+	p.Cells, p.Confidence = nil, r.confidence
+	for _, k := range p.c.Cases {
+		for _, x := range p.contenders {
+			before := len(p.Cells)
+			if k != Crash {
+				p.addCell(&x.tracks[k].total, row{Case: k}.distribution(), partial, p.labels(x, k)...)
+			} else if cell, ok := p.failovers[x]; ok {
+				p.Cells = append(p.Cells, cell)
+			}
+			if len(p.Cells) > before {
+				x.tracks[k].addMetrics(&p.Cells[before])
+				r.addTo(&p.Cells[before], x, k)
+			}
 		}
-		err = b.failover(ctx, f, func(fault.Effect, fault.Plan) []result.Label { return labels(i, result.FailoverName) })
 	}
-	b.Notef("Hand-off and burst have %d clients. Failover is after a crash.", rows[len(rows)-1].clients)
-	for i, t := range targets {
-		if text := t.describePeer(names[i]); text != "" {
-			b.Notef("%s: %s.", names[i], text)
+}
+
+// addMetrics gives c, which is the cell of s, the counts of s, and the value of each metric in each round.
+func (s *track) addMetrics(c *result.Cell) {
+	for i, m := range c.Metrics {
+		c.Metrics[i].Samples = s.values(m.Name)
+	}
+	for _, m := range []struct{ name, unit string }{
+		{result.RequestsName, "requests"}, {result.RoundTripsName, "round trips"}, {result.RequestsPerGrantName, "requests"},
+	} {
+		if values := s.values(m.name); len(values) > 0 {
+			c.Metrics = append(c.Metrics, result.MedianMetric(m.name, m.unit, values))
 		}
 	}
-	return b.finish(ctx, err, comparePeers(b.Cells, names))
+}
+
+// addTo writes the rating of x in the case k into its cell. The times of a lock that had two holders mean nothing.
+func (r rating) addTo(c *result.Cell, x *contender, k Case) {
+	if c.Overlaps > 0 {
+		return
+	}
+	inCell := func(f figure) bool { return f.of == x && f.Case == k }
+	c.Remark = cmp.Or(c.Remark, r.overall(inCell))
+	for _, f := range r.figures {
+		i := slices.IndexFunc(c.Metrics, func(m result.Metric) bool { return m.Name == f.metric })
+		if !inCell(f) || f.missing || i < 0 {
+			continue
+		}
+		c.Metrics[i].Change = f.Change
+		if f.metric == result.MedianName && !f.overloaded {
+			c.Metrics = append(c.Metrics, result.Metric{Name: result.ReferenceRatioName, Unit: "x", Value: f.Ratio, Low: f.Low, High: f.High})
+		}
+	}
+}
+
+// addNotes states the conditions of the comparison.
+func (p *comparison) addNotes() {
+	var conditions []string
+	if slices.ContainsFunc(p.c.Cases, Case.contended) {
+		conditions = append(conditions, fmt.Sprintf("Hand-off and burst have %d clients.", p.c.Clients))
+	}
+	if slices.Contains(p.c.Cases, Crash) {
+		conditions = append(conditions, "Failover is after a crash.")
+	}
+	if len(conditions) > 0 {
+		p.Notef("%s", strings.Join(conditions, " "))
+	}
+	for _, x := range p.contenders {
+		if slices.ContainsFunc(p.c.Cases, func(k Case) bool { return x.tracks[k].unseen }) {
+			p.Notef("The requests of %s are unknown (-) where they could not all be seen.", x.name)
+		}
+		if text := x.describePeer(x.name); text != "" {
+			var alike []string
+			for _, other := range p.contenders {
+				if other.describePeer(other.name) == text {
+					alike = append(alike, other.name)
+				}
+			}
+			p.Notef("%s: %s.", list(alike), text)
+		}
+	}
+}
+
+// conclude records the decision of the gate, if there is one, and returns the answer.
+func (p *comparison) conclude(r rating) string {
+	var broken []string
+	for _, x := range p.contenders {
+		var cases []string
+		for _, c := range p.Cells {
+			if c.Overlaps > 0 && c.Label(result.SubjectLabel) == x.name {
+				cases = append(cases, c.Label(result.CaseLabel))
+			}
+		}
+		if len(cases) > 0 {
+			broken = append(broken, x.name+" had two holders at once in "+list(cases))
+		}
+	}
+	switch {
+	case len(broken) > 0:
+		return strings.Join(broken, "; ") + "."
+	case r.limit == 0:
+		return r.answer(p.contenders[1:])
+	}
+	verdict := r.overall(anyFigure)
+	p.Failed = verdict == result.Worse
+	p.Incomplete = p.Incomplete || verdict == result.Noisy || verdict == result.NotCompared
+	return r.gateAnswer()
 }
 
 // describePeer returns what the short name of the lock leaves out: its full name and its settings.
@@ -206,7 +318,8 @@ func (t Target) describePeer(short string) string {
 
 // peerNames returns a short name for each target. For a built-in library, that is the subject's
 // name without scenario.LibraryPrefix, and for any other lock it is Target.displayName. If two
-// short names would be the same, peerNames returns every subject's Name unchanged instead.
+// short names would be the same, peerNames returns every subject's Name instead, and numbers the
+// repetitions of a subject.
 func peerNames(targets []Target) []string {
 	var names []string
 	for _, t := range targets {
@@ -219,85 +332,12 @@ func peerNames(targets []Target) []string {
 	if checkDistinct("", names) != nil {
 		for i, t := range targets {
 			names[i] = t.Subject.Name
+			for n := 2; slices.Contains(names[:i], names[i]); n++ {
+				names[i] = fmt.Sprintf("%s (%d)", t.Subject.Name, n)
+			}
 		}
 	}
 	return names
-}
-
-// comparePeers compares each cell of each peer with the first lock's cell for the same case; see
-// compareCell. The names parameter lists all locks, beginning with the first lock. The text
-// returned has a sentence for each peer that says in which cases the peer is faster or slower. If a
-// lock had two holders at once, its sentence says only that, and comes before the other sentences.
-func comparePeers(cells []result.Cell, names []string) string {
-	var sentences []string
-	for _, name := range names {
-		var broken []string            // the cases in which this lock had two holders
-		cases := map[string][]string{} // the other cases, keyed by an outcome such as result.Faster
-		for i := range cells {
-			c := &cells[i]
-			which := c.Label(result.CaseLabel)
-			// first is the index of the first lock's cell for the same case, or -1.
-			first := slices.IndexFunc(cells, func(other result.Cell) bool {
-				return other.Label(result.CaseLabel) == which && other.Label(result.SubjectLabel) == names[0]
-			})
-			switch {
-			case c.Label(result.SubjectLabel) != name:
-			case c.Overlaps > 0:
-				broken = append(broken, which)
-			case first >= 0 && first != i:
-				verdict := compareCell(c, cells[first])
-				cases[verdict] = append(cases[verdict], which)
-			}
-		}
-		var clauses []string
-		for _, verdict := range []string{result.Faster, result.Slower, result.Alike, result.Noisy, result.NotCompared} {
-			if len(cases[verdict]) > 0 {
-				clauses = append(clauses, verdict+" in "+list(cases[verdict]))
-			}
-		}
-		if len(cases[result.NotCompared]) > 0 {
-			clauses[len(clauses)-1] += ", because the host was overloaded"
-		}
-		if len(broken) > 0 {
-			sentences = slices.Insert(sentences, 0, name+" had two holders at once in "+list(broken)+".")
-		} else if len(clauses) > 0 {
-			sentences = append(sentences, "Against "+names[0]+", "+name+" is "+strings.Join(clauses, "; ")+".")
-		}
-	}
-	return strings.Join(sentences, " ")
-}
-
-// compareCell compares the median of c, a peer's cell, with the median of the reference
-// parameter, which is the first lock's cell for the same case. It returns an outcome such as
-// result.Faster, or "" if either cell has no median. The outcome also becomes c.Remark, unless c
-// already has a remark. Unless the host was overloaded, the ratio of the medians is added to
-// c.Metrics.
-func compareCell(c *result.Cell, reference result.Cell) string {
-	q, ok := c.Distribution().Quantile(0.5)
-	r, refOK := reference.Distribution().Quantile(0.5)
-	if !ok || !refOK || r.Value == 0 {
-		return ""
-	}
-	if c.Overloaded || reference.Overloaded {
-		c.Remark = cmp.Or(c.Remark, result.NotCompared)
-		return result.NotCompared
-	}
-	ratio := float64(q.Value) / float64(r.Value)
-	c.Metrics = append(c.Metrics, result.Metric{Name: result.ReferenceRatioName, Unit: "x", Value: ratio})
-	differs := max(ratio, 1/ratio) > minDifference
-	verdict := result.Noisy
-	switch {
-	case q.High == 0 || r.High == 0:
-		// One of the medians has too few samples for a confidence interval.
-	case differs && q.High < r.Low:
-		verdict = result.Faster
-	case differs && q.Low > r.High:
-		verdict = result.Slower
-	case !differs && float64(q.High) <= maxAlike*float64(r.Low) && float64(r.High) <= maxAlike*float64(q.Low):
-		verdict = result.Alike
-	}
-	c.Remark = cmp.Or(c.Remark, verdict)
-	return verdict
 }
 
 // list joins words as in a sentence: "a, b and c". There must be at least one word.

@@ -28,30 +28,6 @@ func stalled(t *tally) *tally {
 	return t
 }
 
-func TestPeersVerdicts(t *testing.T) {
-	for _, c := range []struct {
-		first, peer *tally
-		want        string
-	}{
-		{uniform(200, 90, 110), uniform(200, 54, 74), "faster"},
-		{uniform(200, 90, 110), uniform(200, 140, 160), "slower"},
-		{uniform(200, 90, 110), uniform(200, 95, 115), "about the same"},
-		{uniform(20, 0, 200), uniform(20, 0, 128), "too noisy to compare"},
-		{uniform(20, 0, 200), uniform(20, 0, 200), "too noisy to compare"},
-		{stalled(uniform(200, 90, 110)), uniform(200, 54, 74), "not compared"},
-		{uniform(200, 90, 110), stalled(uniform(200, 140, 160)), "not compared"},
-	} {
-		b, names := newBenchmark(result.Peers, Target{}), []string{"first", "peer"}
-		for i, one := range []*tally{c.first, c.peer} {
-			b.addCell(one, result.AcquireName, false, burst, result.Label{Key: result.SubjectLabel, Value: names[i]})
-		}
-		answer := comparePeers(b.Cells, names)
-		if got := b.Cells[1].Remark; got != c.want || !strings.Contains(answer, "peer is "+c.want+" in burst") {
-			t.Errorf("%q, want %q: %s", got, c.want, answer)
-		}
-	}
-}
-
 func TestRoundTripsAreTheLongestChain(t *testing.T) {
 	const granted = 10
 	for name, c := range map[string]struct {

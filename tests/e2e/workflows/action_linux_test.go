@@ -43,7 +43,7 @@ func readFile(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-var inputExpression = regexp.MustCompile(`^\$\{\{ inputs\.(\w+) \}\}$`)
+var inputExpression = regexp.MustCompile(`^\$\{\{ inputs\.([\w-]+) \}\}$`)
 
 // run runs the shell steps in a new workspace until one fails, and returns the exit code of the
 // last. The workspace then has the files "summary" and "outputs". temp is RUNNER_TEMP.
@@ -110,6 +110,9 @@ func TestActionVerdict(t *testing.T) {
 		{"application", map[string]string{
 			"backend": "none", "command": `sh -c 'while echo a tick; do sleep 0.1; done'`, "work": "a tick",
 		}, 1, `: violation\n(?s:.*)VIOLATION +sh`},
+		{"no regression", map[string]string{"subject": "reference", "against": "reference"}, 0, `lockbench peers: ok\n\n.*not more than 10% worse`},
+		{"regression", map[string]string{"subject": "reference", "against": "dynamolock"}, 1, `lockbench peers: failed\n\n +reference is more`},
+		{"against a baseline", map[string]string{"subject": "reference", "against": "reference", "baseline": "known"}, 3, `does not go with`},
 		{"open quote", map[string]string{"command": "sh -c 'true"}, 3, `: could not run\n(?s:.*)quote`},
 		{"help", map[string]string{"subject": "natslock", "args": "-h"}, 3, `: could not run`},
 		{"accept all", map[string]string{"subject": "natslock", "baseline": "known", "args": "--update-baseline"}, 3, `would accept every finding`},

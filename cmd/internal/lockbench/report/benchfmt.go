@@ -15,7 +15,7 @@ import (
 
 // writeBenchfmt writes r in the Go benchmark format, for benchstat. A cell has one line
 // per round. Values without samples appear only in the first, so that benchstat does not
-// count them once per round. A cell whose figures are unknown has only a comment.
+// count them once per round. A cell whose figures are unknown has a comment, and only what is still certain.
 func writeBenchfmt(b *bytes.Buffer, r *result.Result) error {
 	// benchstat compares only results with equal configuration lines, so whatever may
 	// differ between two runs goes into comments.
@@ -36,10 +36,9 @@ func writeBenchfmt(b *bytes.Buffer, r *result.Result) error {
 	records := unitRecords(r.Cells)
 	for _, c := range r.Cells {
 		if c.Unknown() {
-			fmt.Fprintf(b, "# unknown, and left out: %s\n", benchName(r, c))
-			continue
+			fmt.Fprintf(b, "# unknown, so its times are left out: %s\n", benchName(r, c))
 		}
-		for _, values := range roundValues(c) {
+		for _, values := range roundValues(forBenchstat(r, c)) {
 			records = append(records, &benchfmt.Result{Config: config, Name: benchfmt.Name(benchName(r, c)), Iters: 1, Values: values})
 		}
 	}
@@ -50,6 +49,19 @@ func writeBenchfmt(b *bytes.Buffer, r *result.Result) error {
 		}
 	}
 	return nil
+}
+
+// forBenchstat returns c with only the figures that benchstat should compare.
+func forBenchstat(r *result.Result, c result.Cell) result.Cell {
+	if rated(r) || c.Unknown() {
+		c.Distributions = nil
+	}
+	c.Metrics = slices.DeleteFunc(slices.Clone(c.Metrics), func(m result.Metric) bool {
+		// The requests of an acquire are the same however busy the host is.
+		exact := c.Overloaded && m.Name == result.RequestsName
+		return c.Unknown() && !exact || rated(r) && len(m.Samples) == 0
+	})
+	return c
 }
 
 // unitRecords returns the direction of each unit that has one.
@@ -103,6 +115,10 @@ func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 // benchName returns a cell's benchmark name, with a CPU count as package testing adds it.
 func benchName(r *result.Result, c result.Cell) string {
 	kind := string(r.Kind)
+	// A slash separates the parts of a name, so benchstat would cut a subject's path short.
+	for _, l := range c.Labels {
+		c.Name = strings.Replace(c.Name, l.Key+"="+l.Value, l.Key+"="+strings.ReplaceAll(l.Value, "/", "_"), 1)
+	}
 	name := strings.ToUpper(kind[:1]) + kind[1:] + "/" + field(c.Name)
 	if r.Machine.Cores > 1 {
 		name += "-" + strconv.Itoa(r.Machine.Cores)

@@ -53,9 +53,12 @@ func newTable(r *result.Result) table {
 	if varies(r.Cells, "latency") {
 		t.Legend = append(t.Legend, "latency: each way, so a request takes twice that longer.")
 	}
-	if r.Kind == result.Tune {
+	switch {
+	case r.Kind == result.Tune:
 		t.addTuneColumns()
-	} else {
+	case rated(r):
+		t.addRatingColumns(r)
+	default:
 		t.addTimeColumns(r)
 	}
 	return t
@@ -103,10 +106,7 @@ func (t *table) addTimeColumns(r *result.Result) {
 	}
 	t.add(column{Name: "slowest", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return duration(float64(d.Max)) }))
 	t.add(column{Name: "ratio", Number: true, legend: "p50 over that of " + r.Subject}, metric(result.ReferenceRatioName))
-	t.add(column{Name: "trips", Number: true, legend: "round trips, one after another, until a free lock is granted"},
-		metric(result.RoundTripsName))
-	t.add(column{Name: "reqs", Number: true, legend: "all clients' requests per grant, with polls, renewals and releases"},
-		metric(result.RequestsPerGrantName))
+	t.addCostColumns()
 	t.add(column{Name: "lost/h", Number: true}, metric(result.FalseFailoversName))
 	t.add(column{Name: "requests", Number: true, Optional: true, legend: "of one acquire"}, metric(result.RequestsName))
 	t.add(column{Name: "/CAS", Number: true, Optional: true, legend: "p50 over that of one raw conditional write"},
@@ -227,7 +227,7 @@ func varies(cells []result.Cell, key string) bool {
 
 // setup says what was measured: the lock, the server, and the labels that have no column.
 func setup(r *result.Result) string {
-	words := []string{strings.TrimSuffix(strings.TrimPrefix(r.Subject+" on "+r.Server, " on "), " on ")}
+	words := []string{strings.TrimSuffix(strings.TrimPrefix(subjectsOf(r)+" on "+r.Server, " on "), " on ")}
 	for _, key := range labelKeys(r.Cells) {
 		if !varies(r.Cells, key) && !leads(r.Kind, key) {
 			words = append(words, key+" "+label(r.Cells[0], key))

@@ -9,6 +9,8 @@ import "github.com/lockproof/lockproof/fault"
 const (
 	// AcquireName is the time from the call of an acquire to its grant.
 	AcquireName = "acquire"
+	// ReleaseName is the time from the call of a release to its return.
+	ReleaseName = "release"
 	// HandOffName is the time from the call of a release to the grant to a client that was waiting.
 	HandOffName = "hand-off"
 	// FailoverName is the time from a holder's failure to the grant to a client that was waiting.
@@ -33,7 +35,7 @@ const (
 	// conditional write (compare-and-swap, or CAS) to the same server, made without any lock library.
 	BaselineRatioName = "acquire/CAS"
 	// ReferenceRatioName is found in a Peers result, which compares several locks with the first of
-	// them. It is a lock's median time divided by the first lock's median time.
+	// them. It is the Change of the metric MedianName, unless the host was overloaded.
 	ReferenceRatioName = "p50/reference"
 	// FalseFailoversName is how often a healthy holder loses a lock, per hour of holding it.
 	FalseFailoversName = "false failovers/h"
@@ -104,6 +106,10 @@ const (
 	Alike  = "about the same"
 	// Noisy means that the samples vary too much, or are too few, to tell whether the locks differ.
 	Noisy = "too noisy to compare"
-	// NotCompared means that one of the two locks was measured on an overloaded host.
+	// NotCompared means that one of the two locks was measured on an overloaded host, or lacks a figure.
 	NotCompared = "not compared"
+	// Worse means that a time or a number of requests exceeds the limit that the user has set for regressions.
+	Worse = "worse"
+	// Within means that none of them exceeds that limit.
+	Within = "ok"
 )

@@ -53,6 +53,10 @@ type Result struct {
 	// Needs is set in a Tune result. It has the user's requirements for the ttl and the renewal
 	// interval.
 	Needs Needs `json:"needs,omitzero"`
+	// Rounds is set in a Peers result. It is the number of rounds, each of which measures every lock with new clients.
+	Rounds int `json:"rounds,omitempty"`
+	// Confidence is set in a Peers result. It is the level of the interval of each Change, such as 0.95.
+	Confidence float64 `json:"confidence,omitempty"`
 	// Command is the command line that repeats the benchmark.
 	Command string `json:"command"`
 	// Commit is the git commit or the module version from which lockbench was built, or "" if it is unknown.
@@ -72,7 +76,8 @@ type Result struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Failed reports that a cell has Overlaps, which means that two clients held a lock at once. A
 	// Tune result has also failed if no setting can be advised. But if the reason is an overloaded
-	// host, or that outages cannot be injected, the result is Incomplete instead.
+	// host, or that outages cannot be injected, the result is Incomplete instead. A Peers result has also
+	// failed if a figure is [Worse].
 	Failed bool `json:"failed,omitempty"`
 }
 
@@ -151,7 +156,10 @@ type Metric struct {
 	// tool that compares benchmark results, which needs several values to test whether two results
 	// differ. For example, for the metric MedianName, the cell's measured times are split into
 	// consecutive groups, and each element of Samples is the median of one group.
+	// In a Peers result, each element is the value of one round.
 	Samples []float64 `json:"samples,omitempty"`
+	// Change is set in a Peers result. It compares the metric with that of the first lock.
+	Change Change `json:"change,omitzero"`
 	// Overlaps is the number of times that two clients held a lock at once in the experiments that
 	// measured this metric. Only a Tune result sets it, because there each metric has its own
 	// experiments.
@@ -160,7 +168,7 @@ type Metric struct {
 
 // A Distribution summarizes a set of measured times, called samples. All times are in nanoseconds.
 type Distribution struct {
-	// Name says what was timed: AcquireName, HandOffName or FailoverName.
+	// Name says what was timed: AcquireName, ReleaseName, HandOffName or FailoverName.
 	Name string `json:"name"`
 	// Count is the number of samples.
 	Count int64   `json:"count"`

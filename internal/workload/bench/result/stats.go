@@ -10,6 +10,7 @@ import (
 	"sort"
 	"time"
 
+	"golang.org/x/perf/benchmath"
 	"gonum.org/v1/gonum/mathext"
 
 	"github.com/lockproof/lockproof/internal/stats"
@@ -18,17 +19,14 @@ import (
 // reportedQuantiles returns the quantiles that a Distribution has if there are enough samples.
 func reportedQuantiles() []float64 { return []float64{0.5, 0.75, 0.9, 0.95, 0.99, 0.999} }
 
-// medianInterval returns a 95% confidence interval for the median of the independent samples xs. It
-// returns zeros for fewer than 9 samples: fewer than 6 give no interval, and with 6 to 8 the
-// interval would merely reach from the least sample to the greatest.
-func medianInterval(xs []float64) (low, high float64) {
-	n := int64(len(xs))
-	l, h, ok := rankInterval(n, 0.5)
-	if !ok || l == 1 && h == n {
-		return 0, 0
+// summarize returns the median of the independent values xs, which must not be empty, and its confidence interval at
+// the given level. The bounds are 0 if there are too few values for that level.
+func summarize(xs []float64, confidence float64) (median, low, high float64) {
+	s := benchmath.AssumeNothing.Summary(benchmath.NewSample(slices.Clone(xs), &benchmath.DefaultThresholds), confidence)
+	if math.IsInf(s.Lo, 0) || math.IsInf(s.Hi, 0) {
+		return s.Center, 0, 0
 	}
-	s := slices.Sorted(slices.Values(xs))
-	return s[l-1], s[h-1]
+	return s.Center, s.Lo, s.Hi
 }
 
 // rankInterval says which two of n independent samples bound a quantile with at least 95%
@@ -101,11 +99,11 @@ func rankOf(n int64, fraction float64) int64 {
 }
 
 // MedianMetric returns a metric whose value is the median of samples, and for which lower is
-// better. The metric has a confidence interval if there are at least 9 samples. samples must not be
+// better. The metric has a confidence interval if there are at least 6 samples. samples must not be
 // empty.
 func MedianMetric(name, unit string, samples []float64) Metric {
-	low, high := medianInterval(samples)
+	median, low, high := summarize(samples, 1-2*stats.TailProbability)
 	return Metric{
-		Name: name, Unit: unit, Value: stats.Median(samples), Low: low, High: high, Better: LowerIsBetter, Samples: samples,
+		Name: name, Unit: unit, Value: median, Low: low, High: high, Better: LowerIsBetter, Samples: samples,
 	}
 }

@@ -65,12 +65,12 @@ func TestMedian(t *testing.T) {
 	if m := stats.Median(xs); m != 5.5 {
 		t.Errorf("median %g", m)
 	}
-	if low, high := medianInterval(xs); low != 2 || high != 9 {
+	if _, low, high := summarize(xs, 0.95); low != 2 || high != 9 {
 		t.Errorf("interval %g to %g", low, high)
 	}
-	for n := range 9 {
-		if low, high := medianInterval(xs[:n]); low != 0 || high != 0 {
-			t.Errorf("%d samples gave an interval of %g to %g", n, low, high)
+	for n := range MinSamples - 1 {
+		if _, low, high := summarize(xs[:n+1], 0.95); low != 0 || high != 0 {
+			t.Errorf("%d samples gave an interval of %g to %g", n+1, low, high)
 		}
 	}
 	if xs[0] != 9 {
