@@ -33,7 +33,7 @@ locksim can test, with or without faults, and advises on lease settings.
 Exit codes:
   0  success
   1  two holders at once, a regression, or no setting meets the needs
-  2  unknown: interrupted, too few samples, too much noise, or an overloaded host
+  2  unknown: interrupted, too few samples, too noisy, or an overloaded host
   3  could not run, or could not write a result
 A crash ends it with SIGABRT, which a shell reports as 134 (Windows: 2).`,
 		Example: `  lockbench acquire --latency 0,10ms,50ms

@@ -16,41 +16,36 @@ import (
 // rated reports whether r compares locks round by round. Older results of peers have only the ratios of medians.
 func rated(r *result.Result) bool { return r.Kind == result.Peers && r.Confidence > 0 }
 
-// maxSubjectWidth is the room for a subject in a row that has all of its figures.
-const maxSubjectWidth = 16
-
-// lettered returns the subjects of r in order, if their names are so long that the table calls them A, B and so on.
-func lettered(r *result.Result) (names []string) {
-	for _, c := range r.Cells {
-		if name := c.Label(result.SubjectLabel); !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	long := func(name string) bool { return humanize.Columns(name) > maxSubjectWidth }
-	if !rated(r) || len(names) > 'Z'-'A' || !slices.ContainsFunc(names, long) {
-		return nil
-	}
-	return names
+// subjectsOf names what r has measured, and explains any letters in its table.
+func subjectsOf(r *result.Result) string {
+	return cmp.Or(strings.Join(newTable(r).letters, ", "), r.Subject)
 }
 
-func letter(i int) string { return string(rune('A' + i)) }
-
-// subjectsOf names what r has measured, and explains the letters in its table.
-func subjectsOf(r *result.Result) string {
-	names := lettered(r)
-	for i, name := range names {
-		names[i] = letter(i) + " = " + name
+// letterSubjects calls the subjects A, B and so on, if their names would make the table too wide.
+func (t *table) letterSubjects() {
+	narrow := table{Columns: slices.Clone(t.Columns)}
+	for _, r := range t.Rows {
+		narrow.Rows = append(narrow.Rows, row{Cells: slices.Clone(r.Cells)})
 	}
-	return cmp.Or(strings.Join(names, ", "), r.Subject)
+	for narrow.dropColumn() {
+	}
+	at := slices.IndexFunc(t.Columns, func(c column) bool { return c.Name == result.SubjectLabel })
+	if at < 0 || !slices.ContainsFunc(narrow.lines(), tooWide) {
+		return
+	}
+	const alphabet = 26
+	letters := map[string]string{}
+	for _, r := range t.Rows {
+		name := r.Cells[at]
+		if letters[name] == "" && len(letters) < alphabet {
+			letters[name] = string(rune('A' + len(t.letters)))
+			t.letters = append(t.letters, letters[name]+" = "+name)
+		}
+		r.Cells[at] = cmp.Or(letters[name], name)
+	}
 }
 
 func (t *table) addRatingColumns(r *result.Result) {
-	at := slices.IndexFunc(t.Columns, func(c column) bool { return c.Name == result.SubjectLabel })
-	if names := lettered(r); names != nil && at >= 0 {
-		for i, c := range t.cells {
-			t.Rows[i].Cells[at] = letter(slices.Index(names, c.Label(result.SubjectLabel)))
-		}
-	}
 	change := func(text func(result.Change) string) func(result.Cell) string {
 		return func(c result.Cell) string {
 			if m, _ := c.Metric(result.MedianName); m.Change.Ratio > 0 {
@@ -72,6 +67,7 @@ func (t *table) addRatingColumns(r *result.Result) {
 		short := map[string]string{result.Alike: "alike", result.Noisy: "too noisy", result.NotCompared: "unknown"}
 		return cmp.Or(short[remark(c)], remark(c))
 	})
+	t.letterSubjects()
 }
 
 func (t *table) addCostColumns() {

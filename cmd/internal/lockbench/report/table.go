@@ -18,6 +18,8 @@ type table struct {
 	// Legend explains the columns that are not obvious.
 	Legend []string
 	cells  []result.Cell // one for each row
+	// letters says which subject each letter stands for, if the rows have letters in place of names.
+	letters []string
 }
 
 type column struct {

@@ -5,6 +5,8 @@ package result
 import (
 	"fmt"
 	"math"
+
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // A Change compares a metric with the same metric of the first lock in a Peers result.
@@ -25,15 +27,26 @@ func NewChange(ratios []float64, confidence float64) Change {
 	return Change{median, low, high}
 }
 
-// String returns the change in percent, such as "+54%".
-func (c Change) String() string { return percent(c.Ratio) + "%" }
+// String returns the change in percent, such as "+54%", or as a factor if it is large, such as "15.3x".
+func (c Change) String() string {
+	format, unit := c.notation()
+	return format(c.Ratio) + unit
+}
 
-// Interval returns the confidence interval in percent, such as "+48..+60%", or "" if there is none.
+// Interval returns the confidence interval in the notation of String, such as "+48..+60%", or "" if there is none.
 func (c Change) Interval() string {
 	if c.High == 0 {
 		return ""
 	}
-	return percent(c.Low) + ".." + percent(c.High) + "%"
+	format, unit := c.notation()
+	return format(c.Low) + ".." + format(c.High) + unit
+}
+
+func (c Change) notation() (format func(ratio float64) string, unit string) {
+	if c.Ratio >= 2 {
+		return humanize.Number, "x"
+	}
+	return percent, "%"
 }
 
 func percent(ratio float64) string {
