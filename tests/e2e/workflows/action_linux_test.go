@@ -110,8 +110,8 @@ func TestActionVerdict(t *testing.T) {
 		{"application", map[string]string{
 			"backend": "none", "command": `sh -c 'while echo a tick; do sleep 0.1; done'`, "work": "a tick",
 		}, 1, `: violation\n(?s:.*)VIOLATION +sh`},
-		{"no regression", map[string]string{"subject": "reference", "against": "reference"}, 0, `lockbench peers: ok\n\n.*not more than 10% worse`},
-		{"regression", map[string]string{"subject": "reference", "against": "dynamolock"}, 1, `lockbench peers: failed\n\n +reference is more`},
+		{"no regression", map[string]string{"subject": "reference", "against": "reference"}, 0, `lockbench peers: ok\n(?s:.*)not more than 10% worse`},
+		{"regression", map[string]string{"subject": "reference/fair", "against": "reference"}, 1, `lockbench peers: failed\n(?s:.*)reference/fair is more`},
 		{"against a baseline", map[string]string{"subject": "reference", "against": "reference", "baseline": "known"}, 3, `does not go with`},
 		{"open quote", map[string]string{"command": "sh -c 'true"}, 3, `: could not run\n(?s:.*)quote`},
 		{"help", map[string]string{"subject": "natslock", "args": "-h"}, 3, `: could not run`},
