@@ -1,26 +1,20 @@
 package live
 
 import (
-	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
-	"os"
-	"regexp"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/live/child"
 )
 
-// escape matches a terminal's control sequence, such as one for a color.
-var escape = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
-
 // StartProgram starts a program that speaks no protocol, with exactly the environment env. On Linux its output goes
 // to a terminal, so that it is not buffered. onLine gets each line of standard output and standard error, on one
-// goroutine. Once the program has exited, its descendants are killed, and Done is closed after the last line. The
-// caller must call Kill.
+// goroutine. Once the program has exited, its descendants are killed, and Done is closed after the last line. A program
+// that prints too much is killed, and its Result wraps [ErrTooMuchOutput]. The caller must call Kill.
 func StartProgram(command, env []string, onLine func(string)) (*Process, error) {
 	return Launcher{}.StartProgram(command, env, onLine)
 }
@@ -34,10 +28,17 @@ func (l Launcher) StartProgram(command, env []string, onLine func(string)) (*Pro
 	}
 	defer theirs.Close() // the child has its own copy
 	p.cmd.Stdout, p.cmd.Stderr = theirs, theirs
-	drained := make(chan struct{})
+	started, drained := make(chan bool, 1), make(chan error, 1)
 	go func() {
-		defer close(drained)
-		p.readLines(ours, onLine)
+		defer ours.Close()
+		err := readLines(ours, outputLimits, func(line string) {
+			fmt.Fprintln(&p.output, line)
+			onLine(line)
+		})
+		if err != nil && <-started {
+			p.signal(kill)
+		}
+		drained <- err
 	}()
 	err = p.start(l, func() {
 		for p.spares() && len(p.family.Marked()) > 0 {
@@ -46,36 +47,13 @@ func (l Launcher) StartProgram(command, env []string, onLine func(string)) (*Pro
 		p.signal(kill)
 		p.sweep()
 		_ = ours.SetReadDeadline(time.Now().Add(exitTimeout)) // in case a descendant has escaped
-		<-drained
+		p.result = cmp.Or(<-drained, p.result)
 	})
+	started <- err == nil
 	if err != nil {
 		return nil, err
 	}
 	return p, nil
-}
-
-// maxOutputLine is the length from which a line of output is split.
-const maxOutputLine = 1 << 20
-
-// readLines passes on the lines of output until its end, and closes it.
-func (p *Process) readLines(output *os.File, onLine func(string)) {
-	defer output.Close()
-	r := bufio.NewReaderSize(output, chunkSize)
-	var text []byte
-	for {
-		b, more, err := r.ReadLine()
-		text = append(text, b...)
-		if more && len(text) < maxOutputLine {
-			continue
-		}
-		if err != nil && len(text) == 0 {
-			return
-		}
-		line := strings.Trim(escape.ReplaceAllString(string(text), ""), "\r")
-		text = text[:0]
-		fmt.Fprintln(&p.output, line)
-		onLine(line)
-	}
 }
 
 // Terminate sends SIGTERM to the program, but not to its children, as a container runtime does.

@@ -12,6 +12,15 @@ import (
 // TailSize is how many bytes a Tail shows.
 const TailSize = 8 << 10
 
+// Head returns the start of a line of output, and does not keep the rest in memory. It is more than a message
+// or a history shows of a line, by enough to recognize a secret that begins in what is shown.
+func Head(line string) string {
+	if len(line) <= TailSize {
+		return line
+	}
+	return strings.Clone(line[:TailSize])
+}
+
 // Tail keeps the end of what a process writes, for error messages. The zero value is ready to
 // use, and safe for concurrent use.
 type Tail struct {
@@ -28,10 +37,7 @@ type Tail struct {
 func (t *Tail) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.kept = append(t.kept, p...)
-	if over := len(t.kept) - TailSize - redact.Reach; over > 0 { // a secret may begin before what is shown
-		t.kept = append(t.kept[:0], t.kept[over:]...)
-	}
+	t.keep(p)
 	for part := range bytes.Lines(p) {
 		t.line = append(t.line, part[:min(len(part), TailSize-len(t.line))]...)
 		if bytes.HasSuffix(part, []byte("\n")) {
@@ -40,6 +46,19 @@ func (t *Tail) Write(p []byte) (int, error) {
 		}
 	}
 	return len(p), nil
+}
+
+// keep adds p to t.kept. It drops the start only when that has grown to twice what is needed, so that
+// a byte is moved about once, and not at each write.
+func (t *Tail) keep(p []byte) {
+	const needed = TailSize + redact.Reach // a secret may begin before what is shown
+	if len(p) > needed {
+		t.kept, p = t.kept[:0], p[len(p)-needed:]
+	}
+	t.kept = append(t.kept, p...)
+	if len(t.kept) > 2*needed {
+		t.kept = append(t.kept[:0], t.kept[len(t.kept)-needed:]...)
+	}
 }
 
 // Contains reports whether the end of the output has text. Unlike String it sees what is masked,

@@ -39,3 +39,27 @@ func TestTailKeepsTheMessageOfALongTrace(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestTailMovesAByteAboutOnce(t *testing.T) {
+	var tail Tail
+	written, moved := 0, 0
+	for i := range 10_000 {
+		before := len(tail.kept)
+		n, _ := fmt.Fprintf(&tail, "log %096d\n", i)
+		written += n
+		if len(tail.kept) < before+n {
+			moved += len(tail.kept)
+		}
+	}
+	if moved > 2*written || !strings.HasSuffix(tail.String(), "09999") {
+		t.Errorf("writing %d bytes has moved %d", written, moved)
+	}
+}
+
+func TestTailStaysSmallAfterALongLine(t *testing.T) {
+	var tail Tail
+	fmt.Fprintln(&tail, strings.Repeat("x", 100*TailSize)+"end")
+	if size := cap(tail.kept) + cap(tail.line); size > 10*TailSize || !strings.HasSuffix(tail.String(), "xend") {
+		t.Errorf("the tail has %d bytes", size)
+	}
+}

@@ -23,6 +23,9 @@ func OpenTerminal(cmd *exec.Cmd) (ours, theirs *os.File, err error) {
 		err = unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0)
 	}
 	if err == nil {
+		err = passOutputOn(fd)
+	}
+	if err == nil {
 		theirs, err = os.OpenFile("/dev/pts/"+strconv.Itoa(int(number)), os.O_RDWR|unix.O_NOCTTY, 0)
 	}
 	if err != nil {
@@ -30,4 +33,15 @@ func OpenTerminal(cmd *exec.Cmd) (ours, theirs *os.File, err error) {
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return ours, theirs, nil
+}
+
+// passOutputOn keeps a terminal from adding a carriage return to each line. The kernel can then pass output
+// on in blocks, and not line by line.
+func passOutputOn(fd int) error {
+	settings, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	if err != nil {
+		return err
+	}
+	settings.Oflag &^= unix.OPOST
+	return unix.IoctlSetTermios(fd, unix.TCSETS, settings)
 }

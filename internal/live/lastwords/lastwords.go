@@ -25,18 +25,20 @@ const (
 )
 
 var (
-	// frame matches a line of a stack trace that names a function or a place in the code.
-	frame = regexp.MustCompile(strings.Join([]string{
-		`^\s+(at|from) \S`,                       // Java, Node, Rust, Ruby and .NET
-		`\bat \S+\(\S+:\d+\)`,                    // Java, after the prefix of a logger
-		`^\s+\.\.\. \d+ (more|common frames)`,    // Java
-		`^\s+File ".*", line \d+`,                // Python
-		`^\s+\d+: +(0x[[:xdigit:]]+ - )?<?\w+::`, // Rust
-		`:\d+:in .[^']*'\s*$`,                    // Ruby
-		`^\s*--- End of .*stack trace`,           // .NET
-		`^goroutine \d+ .*\]:`,                   // Go
+	// frame matches a line of a stack trace that names a function or a place in the code, by how the line
+	// begins. Every line of output is tried, and with the anchor in front most fail at their first byte.
+	frame = regexp.MustCompile(`^(?:` + strings.Join([]string{
+		`\s+(at|from) \S`,                       // Java, Node, Rust, Ruby and .NET
+		`\s+\.\.\. \d+ (more|common frames)`,    // Java
+		`\s+File ".*", line \d+`,                // Python
+		`\s+\d+: +(0x[[:xdigit:]]+ - )?<?\w+::`, // Rust
+		`\s*--- End of .*stack trace`,           // .NET
+		`goroutine \d+ .*\]:`,                   // Go
 		goLocation.String(),
-	}, "|"))
+	}, "|") + `)`)
+	// These frames may begin anywhere in a line: that of Java after the prefix of a logger, and that of Ruby.
+	loggedFrame = regexp.MustCompile(`\bat \S+\(\S+:\d+\)`)
+	rubyFrame   = regexp.MustCompile(`:\d+:in .[^']*'\s*$`)
 	// goLocation matches the second line of a frame of Go. The first line names the function, and
 	// looks like any other output.
 	goLocation = regexp.MustCompile(`^\t\S+\.(go|s):\d+`)
@@ -48,7 +50,10 @@ var (
 // InTrace reports whether a line of output is part of a stack trace, given whether the previous line
 // was. Such a line is a frame, or the source code that Python prints below a frame.
 func InTrace(line string, previous bool) bool {
-	return frame.MatchString(line) || previous && indented(line)
+	// A search for a word is a hundred times faster than one for a pattern without an anchor.
+	return previous && indented(line) || frame.MatchString(line) ||
+		strings.Contains(line, "at ") && strings.Contains(line, ")") && loggedFrame.MatchString(line) ||
+		strings.Contains(line, ":in ") && rubyFrame.MatchString(line)
 }
 
 // A Log follows the output of a program. The zero value is ready to use. A Log does not mask secrets,

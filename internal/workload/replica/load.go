@@ -7,9 +7,11 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/live/child"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
@@ -18,8 +20,11 @@ import (
 func (g *Group) runLoad(ctx context.Context, env *environment) {
 	for g.app.Load != "" && ctx.Err() == nil {
 		if !g.loadMustWait() {
-			// The error is ignored, because a fault of the server may well make the load fail.
-			_ = g.shell(ctx, env, g.app.Load, g.readLoad)
+			// Other errors are ignored, because a fault of the server may well make the load fail.
+			if err := g.shell(ctx, env, g.app.Load, g.readLoad); errors.Is(err, live.ErrTooMuchOutput) {
+				g.d.World().Fail(refuseOutput("--load", err))
+				return
+			}
 		}
 		g.d.Sleep(repeatDelay)
 	}
@@ -57,6 +62,6 @@ func (g *Group) loadMustWait() bool { return g.hooks.LoadMustWait != nil && g.ho
 // load's output.
 func (g *Group) readLoad(line string) {
 	if g.hooks.LoadLine != nil {
-		g.hooks.LoadLine(line)
+		g.hooks.LoadLine(child.Head(line))
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/live/child"
 	"github.com/lockproof/lockproof/internal/live/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -180,6 +181,9 @@ func (r *Replica) runOnce(ctx context.Context) error {
 	}
 	defer context.AfterFunc(ctx, p.Kill)()
 	<-p.Done()
+	if errors.Is(p.Result(), live.ErrTooMuchOutput) {
+		return refuseOutput("the program", p.Result())
+	}
 	e := history.Event{Op: history.OpExit, Phase: history.OK, Detail: "exits"}
 	if killed := r.killedAt.Load(); killed > 0 && p.Result() != nil {
 		// A fault has killed the process, so the exit is not the application's failure.
@@ -217,7 +221,7 @@ func (r *Replica) launch(said *lastwords.Log) (*live.Process, error) {
 	// A private key spans several lines, so masking it takes a filter that sees all lines in order.
 	var keys redact.KeyFilter
 	p, err := r.host.Start(command, variables, func(line string) {
-		text := keys.Line(line)
+		text := child.Head(keys.Line(line))
 		r.remember(text)
 		if op, record := r.hooks.Line(r, line); record && strings.TrimSpace(line) != "" {
 			r.Note(history.Event{Op: op, Phase: history.Info, Detail: text})
@@ -335,6 +339,11 @@ func (r *Replica) Unconnected() bool { return r.d.HasServer() && !r.host.Connect
 // lock. It wraps executor.ErrSetup.
 func setupError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", executor.ErrSetup, fmt.Sprintf(format, args...))
+}
+
+// refuseOutput returns the set-up error for a command that has printed too much.
+func refuseOutput(who string, err error) error {
+	return setupError("%s prints %v; let it log less, or to a file in {dir}", who, err)
 }
 
 // lastOutput returns the last lines that p has printed, for the end of an error message. The lines

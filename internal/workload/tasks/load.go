@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/worklog"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
@@ -87,13 +88,23 @@ func (g *group) pauseLoad() (resume func()) {
 func (g *group) readLoad(line string) {
 	g.Lock()
 	defer g.Unlock()
-	e := history.Event{At: int64(g.Now()), Detail: g.Secrets().String(strings.TrimSpace(line))}
+	line = strings.TrimSpace(line)
+	if len(g.load.printed) == replica.MaxLines && !g.load.maySubmit(line) {
+		return // masking secrets is the slowest step by far, and nothing is kept of this line
+	}
+	e := history.Event{At: int64(g.Now()), Detail: g.Secrets().String(line)}
 	if g.load.submitPattern != nil {
 		g.noteSubmission(e)
 	}
 	if len(g.load.printed) < replica.MaxLines {
 		g.load.printed = append(g.load.printed, e)
 	}
+}
+
+// maySubmit reports whether l.submitPattern may match the line once its secrets are masked.
+func (l *load) maySubmit(line string) bool {
+	p := l.submitPattern
+	return p != nil && (p.MatchString(line) || strings.Contains(p.String(), redact.Mask))
 }
 
 // noteSubmission adds a submission to the history if line.Detail, which is a line of the load's
