@@ -202,6 +202,30 @@ func TestTasks(t *testing.T) {
 	})
 }
 
+// The run that measures the takeover waits for over a minute only for what the user has not declared.
+func TestDeclaredTTLLimitsTheWaitForAnInterruptedTask(t *testing.T) {
+	const interrupted = "task! c0 20- Task=a; exit! c0 21 info;"
+	for name, c := range map[string]struct {
+		script   string
+		declared bool
+		lost     int
+	}{
+		"overdue":         {interrupted + "drain! c0 100-260", true, 1},
+		"not yet overdue": {interrupted + "drain! c0 100-240", true, 0},
+		"no ttl":          {interrupted + "drain! c0 100-700", false, 0},
+		"never begun":     {"submit! c0 19 Task=a; task! c1 20-23 Task=b; drain! c0 100-700", true, 0},
+	} {
+		p, h := parseTasks(c.script)
+		p.Profile.Takeover = 0
+		if !c.declared {
+			p.Contract.Lease = ""
+		}
+		if got := linearizability.Check(t.Context(), p, h).Symptoms; len(got) != c.lost {
+			t.Errorf("%s: got %v, want %d lost tasks", name, got, c.lost)
+		}
+	}
+}
+
 // A taskCase is a script for parseTasks, and the kinds and grades of its symptoms.
 type taskCase struct{ script, want string }
 

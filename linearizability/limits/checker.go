@@ -380,6 +380,19 @@ func TaskTimeout(p *history.Params) time.Duration {
 	return limit + m.Work.Tasks.Length.D()
 }
 
+// RedeliveryTimeout is the [TaskTimeout] for a task whose process has died. The two differ only while no takeover
+// has been measured. TaskTimeout is then generous, because the replicas may have to replace their scheduler
+// before any new task begins. But a declared ttl says how long exactly such a task may wait.
+func RedeliveryTimeout(p *history.Params) time.Duration {
+	if p.Profile.Takeover > 0 || !p.Contract.Lease.Expires() {
+		return TaskTimeout(p)
+	}
+	declared := *p
+	declared.Profile = new(*p.Profile)
+	declared.Profile.Takeover = history.Duration(p.TTL)
+	return TaskTimeout(&declared)
+}
+
 // Limits for the requests with which a replica claims and acknowledges a task.
 const (
 	// StepSlack is how much earlier than recorded a claim may have begun, and how much later than

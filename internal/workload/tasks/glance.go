@@ -34,8 +34,8 @@ const impatientTTLs = 1
 // is so if its fault kills a replica, because the ttl is the declared time for exactly that case. After
 // any other fault, the replicas may also need time to reconnect.
 //
-// Such a loss is shown to the user as unconfirmed, and never decides the verdict. The ttl may be wrong.
-// For example, a correct queue with a lease of 3s may look for expired leases only once a minute.
+// Such a loss is shown to the user as unconfirmed, and never decides the verdict. The ttl may be too short.
+// For example, a correct queue with a lease of 3s may look for expired leases only every ten seconds.
 func isImpatient(p script.Probe) bool {
 	return isAssumed(p.Profile) && p.Point.Step != replica.Server && taskFault(&p).Impact() == fault.Kills
 }

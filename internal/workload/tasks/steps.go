@@ -432,16 +432,19 @@ func (g *group) drain() {
 	g.Driver().Note(history.Event{At: int64(began), Op: history.OpDrain, Phase: history.Invoke})
 	defer g.Driver().Note(history.Event{Op: history.OpDrain, Phase: history.OK})
 	idleSince := began
-	left := g.Driver().Timer(timeout)
+	// One task that is overdue is enough to end the drain. That of a dead process may be so before the others.
+	redelivery := timing.Beyond(limits.RedeliveryTimeout(p))
+	left, leftToRedeliver := g.Driver().Timer(timeout), g.Driver().Timer(redelivery)
 	drained := g.poll(rounds*timeout, func(l *worklog.TaskLog) bool {
 		// Restart the timeout whenever a task of the load begins for the first time. That shows
 		// that the replicas are still working off a backlog, so an unfinished task may only be
 		// waiting in the queue.
 		if end := l.BacklogEnd(m); end > idleSince {
 			idleSince = end
-			left = g.Driver().Timer(timeout)
+			left, leftToRedeliver = g.Driver().Timer(timeout), g.Driver().Timer(redelivery)
 		}
-		return len(g.awaited(l, p, began)) == 0 || left() <= 0
+		awaited := g.awaited(l, p, began)
+		return len(awaited) == 0 || left() <= 0 || slices.ContainsFunc(awaited, (*worklog.Task).Abandoned) && leftToRedeliver() <= 0
 	})
 	g.drained = began
 	if !drained {

@@ -49,8 +49,9 @@ func noneIsLost(p *timeline.Pass) {
 			log := worklog.Tasks(h[:i])
 			wait := index.Span{From: max(began, log.BacklogEnd(m)), To: e.Time()}
 			overdue := p.Exceeds(wait.From, wait.To, timeout)
+			notRedelivered := p.Exceeds(wait.From, wait.To, limits.RedeliveryTimeout(&p.Params))
 			for _, t := range unfinished(log, began) {
-				if overdue || isAbandoned(p, t) {
+				if overdue || notRedelivered && t.Abandoned() || isAbandoned(p, t) {
 					reportLoss(p, log, t, wait)
 				}
 			}
