@@ -13,14 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-)
-
-const (
-	// stopTimeout is how long locksim may take to exit after an interrupt, and its descendants after locksim.
-	stopTimeout = 30 * time.Second
-	// orphanPoll is the pause between two looks for descendants that have outlived locksim.
-	orphanPoll = 10 * time.Millisecond
+	"github.com/lockproof/lockproof/tools/internal/meter"
 )
 
 // A measurement has the figures of one run.
@@ -44,11 +37,6 @@ type ending struct {
 // observe runs cmd beside the given number of busy loops, interrupts it as "until" says, and copies its output to
 // log. It waits for all children of this process, so nothing else may start one meanwhile.
 func observe(ctx context.Context, cmd *exec.Cmd, busy int, until ending, log io.Writer) (measurement, error) {
-	// The kernel adds the CPU time of a process to that of the parent that waits for it. As a subreaper, this
-	// process becomes the parent of every descendant whose own parent has died.
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return measurement{}, fmt.Errorf("cannot become a subreaper: %w", err)
-	}
 	loops, err := startBusyLoops(busy)
 	if err != nil {
 		return measurement{}, err
@@ -56,8 +44,7 @@ func observe(ctx context.Context, cmd *exec.Cmd, busy int, until ending, log io.
 	stopLoops := sync.OnceFunc(func() { stopBusyLoops(loops) })
 	defer stopLoops()
 
-	started := time.Now()
-	output := &transcript{started: started, log: log}
+	output := &transcript{started: time.Now(), log: log}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if until.atStory {
@@ -65,100 +52,11 @@ func observe(ctx context.Context, cmd *exec.Cmd, busy int, until ending, log io.
 	}
 	cmd.Stdout = output.stream()
 	cmd.Stderr = output.stream()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	cmd.WaitDelay = stopTimeout
-	if err := cmd.Start(); err != nil {
-		return measurement{}, err
-	}
-	stopWatching := interruptAtLimit(ctx, cmd.Process, until.limit)
-	status, cpu, waitErr := waitFor(cmd.Process.Pid)
-	m := measurement{Exit: time.Since(started), Status: status, CPU: cpu, Limit: until.limit, AtStory: until.atStory}
-	stopWatching()
-	stopLoops()
-
-	orphansCPU, orphansErr := waitForOrphans()
-	m.CPU += orphansCPU
-	_ = cmd.Wait() // It fails because the process is gone, but it waits for the rest of the output.
+	used, runErr := meter.Run(ctx, cmd, until.limit, stopLoops)
+	m := measurement{Exit: used.Wall, Status: used.Status, CPU: used.CPU, Limit: until.limit, AtStory: until.atStory}
 	m.Story = output.firstStory
 	m.Load, err = loadAverage()
-	return m, errors.Join(waitErr, orphansErr, err)
-}
-
-// interruptAtLimit interrupts a process when the limit has passed or ctx is done, and kills the process if it does
-// not exit. The caller calls stop once the process has exited.
-func interruptAtLimit(ctx context.Context, p *os.Process, limit time.Duration) (stop func()) {
-	exited := make(chan struct{})
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		select {
-		case <-exited:
-			return
-		case <-ctx.Done():
-		case <-time.After(limit):
-		}
-		_ = p.Signal(os.Interrupt) // It may just have exited.
-		select {
-		case <-exited:
-		case <-time.After(stopTimeout):
-			_ = p.Kill()
-		}
-	})
-	return func() {
-		close(exited)
-		watcher.Wait()
-	}
-}
-
-// waitFor waits for a child, and returns its exit status. Meanwhile it waits for the orphans that exit, as init
-// would. The CPU time is the sum for all of those processes.
-func waitFor(pid int) (status int, cpu time.Duration, err error) {
-	for {
-		var state unix.WaitStatus
-		var usage unix.Rusage
-		exited, err := unix.Wait4(-1, &state, 0, &usage)
-		if errors.Is(err, unix.EINTR) {
-			continue
-		}
-		if err != nil {
-			return 0, 0, fmt.Errorf("wait: %w", err)
-		}
-		cpu += cpuTime(usage)
-		if exited == pid {
-			return exitStatus(state), cpu, nil
-		}
-	}
-}
-
-// exitStatus returns the status that a shell would report, which is 128 plus the number of a fatal signal.
-func exitStatus(state unix.WaitStatus) int {
-	if state.Signaled() {
-		return 128 + int(state.Signal())
-	}
-	return state.ExitStatus()
-}
-
-// waitForOrphans waits until this process has no children, and returns their CPU time.
-func waitForOrphans() (cpu time.Duration, err error) {
-	deadline := time.Now().Add(stopTimeout)
-	for time.Now().Before(deadline) {
-		var usage unix.Rusage
-		exited, err := unix.Wait4(-1, nil, unix.WNOHANG, &usage)
-		switch {
-		case errors.Is(err, unix.ECHILD):
-			return cpu, nil
-		case err != nil:
-			return 0, fmt.Errorf("wait: %w", err)
-		case exited == 0:
-			time.Sleep(orphanPoll)
-		default:
-			cpu += cpuTime(usage)
-		}
-	}
-	return 0, errors.New("locksim has left processes behind, which would disturb the next run")
-}
-
-func cpuTime(usage unix.Rusage) time.Duration {
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+	return m, errors.Join(runErr, err)
 }
 
 // startBusyLoops starts n processes that do nothing but use the CPU.
