@@ -204,7 +204,10 @@ func TestTasks(t *testing.T) {
 
 // The run that measures the takeover waits for over a minute only for what the user has not declared.
 func TestDeclaredTTLLimitsTheWaitForAnInterruptedTask(t *testing.T) {
-	const interrupted = "task! c0 20- Task=a; exit! c0 21 info;"
+	const (
+		interrupted = "task! c0 20- Task=a; terminate! c0 21-21; exit! c0 21 info;"
+		waiting     = "submit! c0 19 Task=a; task! c1 20-23 Task=b;"
+	)
 	for name, c := range map[string]struct {
 		script   string
 		declared bool
@@ -213,15 +216,16 @@ func TestDeclaredTTLLimitsTheWaitForAnInterruptedTask(t *testing.T) {
 		"overdue":         {interrupted + "drain! c0 100-260", true, 1},
 		"not yet overdue": {interrupted + "drain! c0 100-240", true, 0},
 		"no ttl":          {interrupted + "drain! c0 100-700", false, 0},
-		"never begun":     {"submit! c0 19 Task=a; task! c1 20-23 Task=b; drain! c0 100-700", true, 0},
+		"never begun":     {waiting + "terminate! c0 30-30; exit! c0 30 info; drain! c0 100-700", true, 0},
+		"without a fault": {waiting + "drain! c0 100-260", true, 1},
 	} {
 		p, h := parseTasks(c.script)
 		p.Profile.Takeover = 0
 		if !c.declared {
 			p.Contract.Lease = ""
 		}
-		if got := linearizability.Check(t.Context(), p, h).Symptoms; len(got) != c.lost {
-			t.Errorf("%s: got %v, want %d lost tasks", name, got, c.lost)
+		if v := linearizability.Check(t.Context(), p, h); len(v.Symptoms) != c.lost || v.Malformed != "" {
+			t.Errorf("%s: got %v %s, want %d lost tasks", name, v.Symptoms, v.Malformed, c.lost)
 		}
 	}
 }

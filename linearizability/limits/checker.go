@@ -380,9 +380,10 @@ func TaskTimeout(p *history.Params) time.Duration {
 	return limit + m.Work.Tasks.Length.D()
 }
 
-// RedeliveryTimeout is the [TaskTimeout] for a task whose process has died. The two differ only while no takeover
-// has been measured. TaskTimeout is then generous, because the replicas may have to replace their scheduler
-// before any new task begins. But a declared ttl says how long exactly such a task may wait.
+// RedeliveryTimeout is the [TaskTimeout] for a task whose process has died, and for any task of a run without a
+// fault. The two differ only while no takeover has been measured. TaskTimeout is then generous, because after
+// a crash the replicas may have to replace their scheduler before any new task begins. But the other tasks
+// wait only for a claim to expire, and a declared ttl says how long that takes.
 func RedeliveryTimeout(p *history.Params) time.Duration {
 	if p.Profile.Takeover > 0 || !p.Contract.Lease.Expires() {
 		return TaskTimeout(p)

@@ -25,7 +25,7 @@
   run: locksim probe --subject natslock --depth $((3 + $N / 10))
   exit: 1
 - name: probe/leader
-  size: 20
+  size: 2
   unit: MB printed by each leader
   programs: [locksim, flock]
   run: locksim probe --backend none --work '^working' --lease connection --only leader/0/crash -- sh "$DATA/leader.sh" {shared} $N
@@ -137,14 +137,11 @@
   size: 20
   unit: samples a row
   programs: [lockbench, lockproof-full]
-  run: lockbench peers --backend $BACKEND --ttl 1s --samples $N
+  run: lockbench peers --backend $BACKEND --cases uncontended,hand-off --samples $N
   quote: true
 - {<<: *peers, name: lock/redis, backend: redis}
 - {<<: *peers, name: lock/postgres, backend: postgres}
-- <<: *peers
-  name: lock/etcd
-  backend: etcd
-  run: lockbench peers --backend etcd --samples $N # its least ttl is 2 s
+- {<<: *peers, name: lock/etcd, backend: etcd}
 - <<: *peers
   name: lock/kubernetes
   backend: kubernetes
@@ -153,7 +150,7 @@
     cp "$ROOT/adapters/libraries/client-go/main.go" client-go
     go -C client-go get k8s.io/client-go@"$(go -C "$ROOT" list -m -f '{{.Version}}' k8s.io/client-go)"
     go -C client-go build -mod=mod -o adapter main.go
-  run: lockbench peers --backend kubernetes --subject 'exec:client-go/adapter --defaults' --samples $N
+  run: lockbench peers --backend kubernetes --subject 'exec:client-go/adapter --defaults' --cases uncontended,hand-off --samples $N
 - &alone
   <<: *peers
   name: lock/dynamodb

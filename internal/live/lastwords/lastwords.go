@@ -26,7 +26,7 @@ const (
 
 var (
 	// frame matches a line of a stack trace that names a function or a place in the code, by how the line
-	// begins. Every line of output is tried, and with the anchor in front most fail at their first byte.
+	// begins.
 	frame = regexp.MustCompile(`^(?:` + strings.Join([]string{
 		`\s+(at|from) \S`,                       // Java, Node, Rust, Ruby and .NET
 		`\s+\.\.\. \d+ (more|common frames)`,    // Java
@@ -50,8 +50,9 @@ var (
 // InTrace reports whether a line of output is part of a stack trace, given whether the previous line
 // was. Such a line is a frame, or the source code that Python prints below a frame.
 func InTrace(line string, previous bool) bool {
-	// A search for a word is a hundred times faster than one for a pattern without an anchor.
-	return previous && indented(line) || frame.MatchString(line) ||
+	// Every line of output comes here, so a pattern is tried only if the line has the words that it needs.
+	mayBegin := indented(line) || strings.HasPrefix(line, "---") || strings.HasPrefix(line, "goroutine ")
+	return previous && indented(line) || mayBegin && frame.MatchString(line) ||
 		strings.Contains(line, "at ") && strings.Contains(line, ")") && loggedFrame.MatchString(line) ||
 		strings.Contains(line, ":in ") && rubyFrame.MatchString(line)
 }
@@ -70,7 +71,7 @@ func (l *Log) Add(line string) {
 	if line == "" {
 		return
 	}
-	if n := len(l.lines); n > 0 && goLocation.MatchString(line) {
+	if n := len(l.lines); n > 0 && indented(line) && goLocation.MatchString(line) {
 		l.lines[n-1] = ""
 	}
 	if InTrace(line, len(l.lines) > 0 && l.lines[len(l.lines)-1] == "") {

@@ -432,7 +432,7 @@ func (g *group) drain() {
 	g.Driver().Note(history.Event{At: int64(began), Op: history.OpDrain, Phase: history.Invoke})
 	defer g.Driver().Note(history.Event{Op: history.OpDrain, Phase: history.OK})
 	idleSince := began
-	// One task that is overdue is enough to end the drain. That of a dead process may be so before the others.
+	// One task that is overdue is enough to end the drain. Some may be so before others; see limits.RedeliveryTimeout.
 	redelivery := timing.Beyond(limits.RedeliveryTimeout(p))
 	left, leftToRedeliver := g.Driver().Timer(timeout), g.Driver().Timer(redelivery)
 	drained := g.poll(rounds*timeout, func(l *worklog.TaskLog) bool {
@@ -444,7 +444,8 @@ func (g *group) drain() {
 			left, leftToRedeliver = g.Driver().Timer(timeout), g.Driver().Timer(redelivery)
 		}
 		awaited := g.awaited(l, p, began)
-		return len(awaited) == 0 || left() <= 0 || slices.ContainsFunc(awaited, (*worklog.Task).Abandoned) && leftToRedeliver() <= 0
+		needsRedelivery := !g.probe.HasFault() || slices.ContainsFunc(awaited, (*worklog.Task).Abandoned)
+		return len(awaited) == 0 || left() <= 0 || needsRedelivery && leftToRedeliver() <= 0
 	})
 	g.drained = began
 	if !drained {

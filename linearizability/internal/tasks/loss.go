@@ -23,6 +23,7 @@ func noneIsLost(p *timeline.Pass) {
 	h := p.Index.Events
 	m := p.Profile.Work.Tasks
 	timeout := limits.TaskTimeout(&p.Params)
+	faultless := !slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpFault })
 	var judged time.Duration // the tasks that were known before this time have been judged
 	var began time.Duration  // the start of the latest drain
 	var calm time.Duration   // when the last fault or drain ended
@@ -51,7 +52,7 @@ func noneIsLost(p *timeline.Pass) {
 			overdue := p.Exceeds(wait.From, wait.To, timeout)
 			notRedelivered := p.Exceeds(wait.From, wait.To, limits.RedeliveryTimeout(&p.Params))
 			for _, t := range unfinished(log, began) {
-				if overdue || notRedelivered && t.Abandoned() || isAbandoned(p, t) {
+				if overdue || notRedelivered && (t.Abandoned() || faultless) || isAbandoned(p, t) {
 					reportLoss(p, log, t, wait)
 				}
 			}
