@@ -14,9 +14,10 @@ import (
 // (history.Event.Grant), and the process numbers (history.Event.Process). It is safe for concurrent
 // use, because live clients run in parallel.
 type recorder struct {
-	mu        sync.Mutex           // guards history
+	mu        sync.Mutex           // guards history and archive
 	now       func() time.Duration // returns the true time
 	history   history.Events       // in the order of recording, which is not always the order of time
+	archive   archive              // the events that Extract has moved out of history
 	grants    atomic.Int64         // how many grant numbers have been handed out
 	processes atomic.Int64         // how many process numbers have been handed out
 }
@@ -48,7 +49,9 @@ func (r *recorder) newGrant() int64 { return r.grants.Add(1) }
 func (r *recorder) grantedAfter(grant history.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.ContainsFunc(r.history, func(e history.Event) bool { return e.Lock == grant.Lock && e.Grant > grant.Grant })
+	later := func(e history.Event) bool { return e.Lock == grant.Lock && e.Grant > grant.Grant }
+	return slices.ContainsFunc(r.history, later) ||
+		slices.ContainsFunc(r.archive.byLock[grant.Lock], func(e entry) bool { return later(e.Event) })
 }
 
 // newProcess returns a process number that has not been used. Processes are numbered from 0.
@@ -76,26 +79,6 @@ func (r *recorder) Take(since, end time.Duration, locks []string) history.Events
 		h = append(h, *e)
 	}
 	r.history = nil
-	Sort(h)
-	return h
-}
-
-// Extract removes the events of the given locks from the history, and returns them sorted by time.
-// The result also has the events that name no lock, such as crashes. Those events stay in the
-// history, because they concern the other locks too.
-func (r *recorder) Extract(locks []string) (h history.Events) {
-	wanted := make(map[string]bool, len(locks))
-	for _, name := range locks {
-		wanted[name] = true
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.history = slices.DeleteFunc(r.history, func(e history.Event) bool {
-		if wanted[e.Lock] || e.Lock == "" {
-			h = append(h, e)
-		}
-		return wanted[e.Lock]
-	})
 	Sort(h)
 	return h
 }
