@@ -93,7 +93,11 @@ func (t *natsInstance) Faults() (f backend.Faults) {
 		f.Start = func() error { return t.embedded.Start(context.Background()) }
 	}
 	if len(t.urls) > 1 {
-		f.Failover = func() (func() error, error) { return t.failover(t.embedded.ShutdownServer) }
+		stop := t.embedded.ShutdownServer
+		if t.o.Abrupt {
+			stop = t.embedded.KillServer
+		}
+		f.Failover = func() (func() error, error) { return t.failover(stop) }
 		f.Replace = func() (func() error, error) { return t.failover(t.embedded.EraseServer) }
 	}
 	return f
@@ -136,6 +140,10 @@ func (t *natsInstance) Close() error {
 
 // dial opens a connection, which the caller must close.
 func (t *natsInstance) dial(url string, options ...natsgo.Option) (jetstream.JetStream, error) {
+	if t.embedded != nil {
+		// The SDK would print each connection that a fault of the server resets.
+		options = append(options, natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {}))
+	}
 	conn, err := natsgo.Connect(url, slices.Concat(t.credentials, options)...)
 	if err != nil {
 		return nil, err

@@ -127,6 +127,9 @@ type Options struct {
 	// then traced, and runs more slowly. If the clock cannot be set on this host, Open still succeeds,
 	// and Faults.Clock returns an error.
 	ClockFaults bool
+	// Abrupt makes Faults.Failover stop the primary server as a power loss does. By default, the server may
+	// first hand its role to another, which saves the cluster the time to notice its absence.
+	Abrupt bool
 	// Wanted, if set, ends when the server is of no more use. A fault then stops waiting for the server
 	// to shut down or to start, and may leave it down.
 	Wanted context.Context

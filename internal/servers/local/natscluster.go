@@ -54,6 +54,29 @@ func (c *NATS) ShutdownServer(name string) error {
 	return err
 }
 
+// KillServer is like ShutdownServer, but the other servers get no warning, as if the process had been killed. A
+// server that shuts down hands its streams over at once, so this one is first forbidden to send anything to the others.
+//
+// KillServer returns at that moment. The shutdown then takes seconds, for which the next method that changes c waits.
+func (c *NATS) KillServer(name string) error {
+	c.mu.Lock()
+	n, err := c.node(name)
+	if err == nil && n.server != nil {
+		silent, nothing := n.options.Clone(), &server.SubjectPermission{Deny: []string{">"}}
+		silent.Cluster.Permissions = &server.RoutePermissions{Import: nothing, Export: nothing}
+		err = n.server.ReloadOptions(silent)
+	}
+	if err != nil {
+		c.mu.Unlock()
+		return err
+	}
+	go func() {
+		defer c.mu.Unlock()
+		n.shutdown()
+	}()
+	return nil
+}
+
 // EraseServer is like ShutdownServer, but deletes the server's data.
 func (c *NATS) EraseServer(name string) error {
 	c.mu.Lock()
