@@ -1,6 +1,6 @@
 // Package lockbench implements the command lockbench. It turns flags into a configuration for
-// package bench, which does the measuring. Begin with [Main], and with measure.go, which has the
-// commands that measure.
+// package bench, which does the measuring. Begin with [Main], and with measure.go and failover.go, which have
+// the commands that measure.
 package lockbench
 
 import (
@@ -38,11 +38,12 @@ Exit codes:
 A crash ends it with SIGABRT, which a shell reports as 134 (Windows: 2).`,
 		Example: `  lockbench acquire --latency 0,10ms,50ms
   lockbench failover --backend redis --subject 'exec:python3 adapter.py'
+  lockbench failover --ttl 2s,5s,15s --latency 0,100ms
   lockbench tune --max-failover 15s --survive 5s`,
 	}
 	cli.AddGroup(root, "Measure a lock:", acquireCommand(), failoverCommand(), peersCommand())
 	cli.AddGroup(root, "Choose lease settings:", tuneCommand())
 	cli.AddGroup(root, "Work with results:", showCommand())
-	root.AddCommand(clientcmd.New(lookup.Live()))
+	root.AddCommand(clientcmd.New(lookup.Live()), failoverWorkerCommand())
 	return root
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +29,7 @@ func acquireCommand() *cobra.Command {
 		Long: `Acquire measures these cases:
 
   uncontended  a free lock that another client held last
-  reacquire    a free lock that this client held last
+  reacquire    a lock that this client has just released
   first-use    a lock that nobody has held
   hand-off     from a release to the next grant, in a standing queue
   burst        all clients ask for one free lock at once, and hold it for 1ms` + faultHelp,
@@ -65,60 +64,6 @@ func acquireCommand() *cobra.Command {
 	return cmd
 }
 
-func failoverCommand() *cobra.Command {
-	var f targetFlags
-	var faults faultFlags
-	var c bench.FailoverConfig
-	cmd := &cobra.Command{
-		Use:   "failover [-- COMMAND...]",
-		Short: "Measure how long a failed holder blocks a lock",
-		Long: `Failover makes holders fail at random moments, and measures the time until a
-waiting client has the lock. The failures are:
-
-  crash               the holder is killed, which closes its connections
-  partition           it is cut off, but keeps running
-  partition-requests  only its requests are lost
-  partition-replies   only the replies to it are lost
-  pause               its process is stopped
-  store-restart       the server is down for 1.5 ttl
-  none                counts how often a healthy holder loses its lock` + faultHelp + `
-
-After --, an unmodified program runs as replicas, as in locksim probe, and the
-time lasts until another replica works. Its failures are crash, partition, pause
-and terminate, which sends SIGTERM.`,
-		Example: `  lockbench failover
-  lockbench failover --failures crash --latency 0,50ms,150ms
-  lockbench failover --failures none --packet-loss 5% --duration 10m
-  lockbench failover --backend redis --subject 'exec:python3 adapter.py'
-  lockbench failover --backend etcd --work '^tick' -- etcdctl lock {lock} ./job`,
-		Args: f.application.Args,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if f.application.Given() && !cmd.Flags().Changed("samples") {
-				c.Samples = 0
-			}
-			if err := cli.Positive(cmd, "ttl", "renew", "samples", "duration", "parallel"); err != nil {
-				return err
-			}
-			c.Faults = faults.all()
-			f.processes = f.processes || slices.Contains(c.Failures, fault.Pause) && f.canRunProcesses()
-			return measure(cmd, &f, &c, &c.Target, bench.Failover)
-		},
-	}
-	fl := cmd.Flags()
-	f.register(fl)
-	f.registerSubject(fl)
-	f.registerLease(fl)
-	faults.register(fl, bench.Conditions()...)
-	f.application.Register(fl)
-	listVar(fl, &c.Failures, parseFailure, "failures", "failures to measure (default crash,partition)")
-	fl.IntVar(&c.Samples, "samples", bench.DefaultFailures,
-		fmt.Sprintf("failures to time per row; %d for an application", bench.DefaultApplicationSamples))
-	fl.DurationVar(&c.Duration, "duration", 0,
-		fmt.Sprintf("time limit per row, even if samples are missing; the failure none lasts this long, or else %d ttl", bench.DefaultWatchTTLs))
-	fl.IntVar(&c.Parallel, "parallel", 0, fmt.Sprintf("number of holders that are measured side by side (default %d)", bench.DefaultParallel))
-	return cmd
-}
-
 func tuneCommand() *cobra.Command {
 	var f targetFlags
 	var faults faultFlags
@@ -135,6 +80,9 @@ outage that a holder survives. Outages begin just as a renewal is sent:
   partition   traffic is dropped
   disconnect  connections are reset, and new ones refused
   pause       the holder's process is stopped
+
+On a cluster such as nats-cluster, the advice also says whether the ttl survives
+the death of the store's leader.
 
 For the reference lock, the advice also holds for an election and lockrun.
 With --renew it is for the lock alone, which can then survive longer.
@@ -177,11 +125,11 @@ is checked. Clock skew is not tried.`,
 	f.register(fl)
 	f.registerSubject(fl)
 	faults.register(fl, fault.Latency, fault.Jitter, fault.PacketLoss)
-	f.application.Register(fl)
+	f.registerApplication(fl, "task", "done", "delivery", "exclusive", "longest-task", "max-clock-skew")
 	fl.DurationVar(&c.Needs.MaxFailover, "max-failover", 0,
 		fmt.Sprintf("longest acceptable failover (default %s, without --survive and --ttl)", bench.DefaultMaxFailover))
 	fl.DurationVar(&c.Needs.Survive, "survive", 0, "longest outage that must not cost a holder its lock")
-	listVar(fl, &c.TTLs, time.ParseDuration, "ttl", "measure these lease durations, and choose among them")
+	listVar(fl, &c.TTLs, parseTTL, "ttl", "measure these lease durations, and choose among them")
 	listVar(fl, &c.Renewals, bench.ParseRenewal, "renew",
 		"renewal intervals, as times or fractions of the ttl (default 1/3; for other libraries then 1/10)")
 	return cmd

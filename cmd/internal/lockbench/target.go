@@ -48,7 +48,22 @@ func (f *targetFlags) registerSubject(fl *pflag.FlagSet) {
 
 func (f *targetFlags) registerLease(fl *pflag.FlagSet) {
 	fl.DurationVar(&f.ttl, "ttl", bench.DefaultTTL, "lease duration to request")
+	f.registerRenewal(fl)
+}
+
+func (f *targetFlags) registerRenewal(fl *pflag.FlagSet) {
 	fl.DurationVar(&f.renew, "renew", 0, "renewal interval (default ttl/3)")
+}
+
+// registerApplication registers the flags that describe a program, apart from those that the command cannot use.
+func (f *targetFlags) registerApplication(fl *pflag.FlagSet, unusable ...string) {
+	var all pflag.FlagSet
+	f.application.Register(&all)
+	all.VisitAll(func(flag *pflag.Flag) {
+		if !slices.Contains(unusable, flag.Name) {
+			fl.AddFlag(flag)
+		}
+	})
 }
 
 // canRunProcesses reports whether the clients of a built-in lock can be processes on the backend.
@@ -92,13 +107,18 @@ func (f *targetFlags) files() []string {
 // config is the configuration of a benchmark.
 type config interface{ Validate() error }
 
+// target returns the lock that the flags select.
+func (f *targetFlags) target(ctx context.Context) (bench.Target, error) {
+	subject, err := f.find(ctx, f.subject)
+	return bench.Target{Subject: subject, Backend: f.backend, Backends: lookup.Live(), TTL: f.ttl, RenewEvery: f.renew}, err
+}
+
 // measure sets *target, which is part of c, and runs the benchmark.
-func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.Target, run func(context.Context, C) (*result.Result, error)) error {
-	subject, err := f.find(cmd.Context(), f.subject)
-	if err != nil {
+func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.Target, run func(context.Context, C) (*result.Result, error)) (err error) {
+	if *target, err = f.target(cmd.Context()); err != nil {
 		return err
 	}
-	*target = bench.Target{Subject: subject, Backend: f.backend, Backends: lookup.Live(), TTL: f.ttl, RenewEvery: f.renew}
+	subject := target.Subject
 	if err := (*c).Validate(); err != nil {
 		return err
 	}
@@ -167,6 +187,15 @@ func (l *list[T]) Set(text string) error {
 }
 
 func word[T ~string](s string) (T, error) { return T(s), nil }
+
+// parseTTL parses one of a list of ttls.
+func parseTTL(s string) (time.Duration, error) {
+	ttl, err := time.ParseDuration(s)
+	if err == nil && ttl <= 0 {
+		err = fmt.Errorf("--ttl is %s and must be more than 0", ttl)
+	}
+	return ttl, err
+}
 
 // parseFailure returns the named effect, or the first that a term such as "partitions" stands for.
 func parseFailure(s string) (fault.Effect, error) {

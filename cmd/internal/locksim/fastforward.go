@@ -7,48 +7,18 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
-	"github.com/lockproof/lockproof/internal/executor/backend"
-	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/fastforward"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/live/faketime"
 )
 
-// checkSkippable returns an error if time cannot be skipped on the named backend.
-func checkSkippable(name string) error {
-	const outside = "whose clock would not skip; name a backend from locksim list whose server locksim starts as a child process"
-	switch {
-	case scenario.Simulated(name):
-		return errors.New("the simulator skips idle time already; name a real server with --backend")
-	case name == "none" || name == "file":
-		return errors.New("a lock in files may compare a file's time with the clock, and the times of files do not skip")
-	case strings.HasPrefix(name, backend.TCPPrefix):
-		return errors.New(name + " is a server of yours, " + outside)
-	}
-	k, err := backend.Find(lookup.Live(), name)
-	if err != nil {
-		return err
-	}
-	if k.Foreign() {
-		return errors.New("backend " + name + " would use a server of yours or one in Docker, " + outside)
-	}
-	return nil
-}
-
 // canFastForward returns nil if --fast-forward would work with the other flags, and on this host.
-func (f *probeFlags) canFastForward() error {
-	if err := checkSkippable(f.backend); err != nil {
-		return err
-	}
-	return faketime.CanSkip()
-}
+func (f *probeFlags) canFastForward() error { return lookup.CanFastForward(f.backend) }
 
 // longLease is the length from which --fast-forward is suggested. Real time lets many probes wait side by side, and
 // so is faster for a lease of a few seconds.
@@ -99,7 +69,7 @@ func fastForwardWorkerCommand() *cobra.Command {
 			if err := f.addSubjects(cmd.Context(), w); err != nil {
 				return err
 			}
-			return fastforward.Serve(cmd.Context(), w, os.Stdin, os.Stdout)
+			return fastforward.Serve(cmd.Context(), w.PlayFastForward, os.Stdin, os.Stdout)
 		},
 	}
 	f.register(cmd.Flags())

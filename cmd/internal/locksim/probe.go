@@ -150,23 +150,8 @@ func (f *probeFlags) validate() error {
 
 // arguments returns the flags that were given, apart from those with the given names, and the application's command.
 // Another process has the same subject with these arguments.
-func (f *probeFlags) arguments(except ...string) (args []string) {
-	f.set.VisitAll(func(flag *pflag.Flag) {
-		if !flag.Changed || slices.Contains(except, flag.Name) {
-			return
-		}
-		values := []string{flag.Value.String()}
-		if list, repeated := flag.Value.(pflag.SliceValue); repeated {
-			values = list.GetSlice()
-		}
-		for _, value := range values {
-			args = append(args, "--"+flag.Name+"="+value)
-		}
-	})
-	if f.application.Given() {
-		args = slices.Concat(args, []string{"--"}, f.application.Command)
-	}
-	return args
+func (f *probeFlags) arguments(except ...string) []string {
+	return cli.Arguments(f.set, f.application.Command, except...)
 }
 
 func (f *probeFlags) config() (c explore.Config, err error) {

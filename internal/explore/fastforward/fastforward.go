@@ -88,7 +88,7 @@ func (p *Pool) Close() {
 // An order is a message to a worker. One without a job cancels the present job, if there is one.
 type order struct{ Job []byte }
 
-// An answer is a worker's message at the end of a job. It has the results of explore.Worker.PlayFastForward.
+// An answer is a worker's message at the end of a job. It has the results of a PlayFunc.
 type answer struct {
 	Result []byte
 	Error  string
@@ -177,7 +177,7 @@ func (w *workerProcess) results(a answer, ok bool) ([]byte, error) {
 	switch {
 	case !ok:
 		w.close()
-		return nil, fmt.Errorf("a process that plays the probes has ended (%v)%s", cmp.Or(w.result, io.EOF), w.stderr.Quote("process"))
+		return nil, fmt.Errorf("a process that skips time has ended (%v)%s", cmp.Or(w.result, io.EOF), w.stderr.Quote("process"))
 	case a.Error != "":
 		return nil, errors.New(a.Error)
 	}
@@ -193,8 +193,11 @@ func (w *workerProcess) close() {
 
 func (w *workerProcess) kill() { _ = w.cmd.Process.Kill() } // it may have exited
 
-// Serve plays the jobs of a Pool with w, one at a time, until its input or ctx ends.
-func Serve(ctx context.Context, w *explore.Worker, input io.Reader, output io.Writer) error {
+// A PlayFunc plays a job within faketime.FastForward, and returns its encoded result.
+type PlayFunc func(ctx context.Context, job []byte) ([]byte, error)
+
+// Serve plays the jobs of a Pool, one at a time, until its input or ctx ends.
+func Serve(ctx context.Context, play PlayFunc, input io.Reader, output io.Writer) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	orders := make(chan order)
@@ -216,7 +219,7 @@ func Serve(ctx context.Context, w *explore.Worker, input io.Reader, output io.Wr
 			if o.Job == nil { // the job that it cancels has ended already
 				continue
 			}
-			if err := answers.Encode(serveJob(ctx, w, o.Job, orders)); err != nil {
+			if err := answers.Encode(serveJob(ctx, play, o.Job, orders)); err != nil {
 				return err
 			}
 		}
@@ -224,7 +227,7 @@ func Serve(ctx context.Context, w *explore.Worker, input io.Reader, output io.Wr
 }
 
 // serveJob plays a job. The next order, which can only be one to cancel it, ends it early.
-func serveJob(ctx context.Context, w *explore.Worker, job []byte, orders <-chan order) (a answer) {
+func serveJob(ctx context.Context, play PlayFunc, job []byte, orders <-chan order) (a answer) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -236,7 +239,7 @@ func serveJob(ctx context.Context, w *explore.Worker, job []byte, orders <-chan 
 		case <-ctx.Done():
 		}
 	})
-	result, err := w.PlayFastForward(ctx, job)
+	result, err := play(ctx, job)
 	if err != nil {
 		return answer{Error: err.Error()}
 	}

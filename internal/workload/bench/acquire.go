@@ -30,7 +30,7 @@ type Case string
 const (
 	// Uncontended times the acquire of a free lock whose last holder was another client.
 	Uncontended Case = "uncontended"
-	// Reacquire times the acquire of a free lock whose last holder was the same client.
+	// Reacquire times the acquire of a lock that the same client has just released; see reacquire.go.
 	Reacquire Case = "reacquire"
 	// FirstUse times the acquire of a lock that nobody has held before.
 	FirstUse Case = "first-use"
@@ -331,9 +331,9 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 	switch {
 	case r.contended():
 	case t.cost != nil:
-		a.countRoundTrips(turns[:countedTurns], t.cost)
+		a.countRoundTrips(a.turnsToCount(r, turns), t.cost)
 	default:
-		a.countRequests(turns[:countedTurns], t)
+		a.countRequests(a.turnsToCount(r, turns), t)
 	}
 
 	// Start the recurring partitions last, because they would have distorted a.currentCycle and the
@@ -444,8 +444,8 @@ const (
 	maxInFlight = 16
 )
 
-// measurePaced measures an uncontended case. Each acquire has a lock of its own, and starts on a
-// fixed schedule even if earlier acquires have not returned.
+// measurePaced measures an uncontended case. Each acquire has a lock that no other is using, and starts
+// on a fixed schedule even if earlier acquires have not returned.
 //
 // The schedule makes an outage affect its fair share of the samples. If each acquire waited for the
 // previous one, even a long outage would delay only one acquire. One slow sample among many would
@@ -470,6 +470,7 @@ func (a *acquirer) measurePaced(r row, turns []turn, w window, t *tally) (span, 
 		// covers the whole time from one partition to the next. Spread the acquires over that time.
 		interval = max(interval, (w.least-a.Now())/time.Duration(n))
 	}
+	recent := a.newRecentTurns(r, turns, interval)
 	stopBaseline, err := a.startBaseline(r, interval, t.cost != nil)
 	if err != nil {
 		return span{}, err
@@ -480,10 +481,14 @@ func (a *acquirer) measurePaced(r row, turns []turn, w window, t *tally) (span, 
 	var locks []string
 	endSpan := a.beginSpan(t)
 	for i, start := 0, a.Now(); i < n && a.Sleep(start+time.Duration(i)*interval-a.Now()) && a.Now() < w.most; i++ {
-		locks = append(locks, turns[i].lock)
+		x := recent.takeOr(turns[i])
+		locks = append(locks, x.lock)
 		joins = append(joins, a.Go(func() {
-			times, _ := a.cycle(turns[i].client, turns[i].lock, a.limit)
+			times, err := a.cycle(x.client, x.lock, a.limit)
 			a.addAcquire(times, t)
+			if err == nil {
+				recent.put(x)
+			}
 		}))
 	}
 	for _, join := range joins {

@@ -30,6 +30,19 @@ func TestAcquireLatencyIsPaidForEachRequest(t *testing.T) {
 	wantText(t, r.Answer, ". With latency 50ms: p50 ")
 }
 
+// The row lasts several ttls, and the reference lock trusts what it remembers of a lock for only half of one.
+func TestReacquireFollowsARelease(t *testing.T) {
+	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{
+		Target: reference(t), Cases: []bench.Case{bench.Reacquire}, Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}},
+	}))
+	for _, c := range r.Cells {
+		if got := c.Value(result.RequestsName); got != 1 {
+			t.Errorf("%s: %v requests, want 1", c.Name, got)
+		}
+	}
+	wantBetween(t, "p99 with a round trip of 100ms", quantile(t, r.Cells[1], 0.99), 100*ms, 110*ms)
+}
+
 // The bounds are those of one request, which is what the first use of a lock takes.
 func TestAcquireJitterAndPartitionsShow(t *testing.T) {
 	r := must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{

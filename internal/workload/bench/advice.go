@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +38,9 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	case !best.meets(t.Needs):
 		t.marked = best
 		t.remark = result.Nearest
+		if err := t.tryStoreFailovers(ctx, best); err != nil {
+			return "", err
+		}
 		needs := describeNeeds(t.Needs)
 		return t.reject("No setting that was tried " + needs + ". The nearest is " + best.describe("")), nil
 	}
@@ -51,7 +53,10 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		t.remark = result.Refuted
 		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s.", best.ttl, refutation)), nil
 	}
-	if t.lastRound.overloaded() || best.undisturbed.overloaded() {
+	if err := t.tryStoreFailovers(ctx, best); err != nil {
+		return "", err
+	}
+	if t.lastRound.overloaded() || best.undisturbed.overloaded() || best.store.outages.overloaded() {
 		// A stall can also help a lock to pass, for example by delaying the waiter or the server's expiry.
 		t.Incomplete = true
 		t.marked = best
@@ -75,7 +80,7 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		// Two trials say little about a lock that retries after random delays; see finalOutages.
 		return verb + best.describe("") + " A final trial has confirmed only the failover; pass --survive to confirm an outage.", nil
 	}
-	return verb + best.describe(", confirmed by a final trial"), nil
+	return verb + best.describe(", and a final trial has confirmed them"), nil
 }
 
 // assumptions returns the sentences that end an answer from the simulator, and otherwise "".
@@ -116,8 +121,8 @@ func describeNeeds(n result.Needs) string {
 
 // describe returns sentences that state the setting and its figures, such as "ttl 9s, renew every
 // 3s: fails over within 10s ...". The text begins in the middle of a sentence, so the caller must
-// put words such as "Use " before it. The argument is appended to the first sentence, and may be
-// empty or a phrase such as ", confirmed by a final trial".
+// put words such as "Use " before it. The first sentence can serve as a headline. The argument is appended to
+// the second, and may be empty or a clause such as ", and a final trial has confirmed them".
 func (s *setting) describe(evidence string) string {
 	text := "ttl " + s.ttl.String()
 	// s.uses lists ways to run the lock, such as a leader election (see Use). Each way has its own
@@ -134,10 +139,16 @@ func (s *setting) describe(evidence string) string {
 		return strings.Replace(list(s.outagesWhere(f)), " and ", " or ", 1)
 	}
 	if s.survivableOutage > 0 {
-		tried := either(func(x *search) bool { return x.greatestHarmless() >= 0 })
-		text += fmt.Sprintf(" and survives an outage (%s) of %s", tried, duration(s.survivableOutage))
+		text += " and survives an outage of " + duration(s.survivableOutage)
 	}
-	text += fmt.Sprintf(", with a margin of %d%%%s.", marginPercent, evidence)
+	if s.store.losses > 0 {
+		text += ", but may lose its lease when the store fails over"
+	}
+	text += fmt.Sprintf(". The figures have a margin of %d%%%s.", marginPercent, evidence)
+	if s.survivableOutage > 0 {
+		text += " An outage is a " + either(func(x *search) bool { return x.greatestHarmless() >= 0 }) + "."
+	}
+	text += s.describeStore()
 	if rate := s.requestRate(); rate > 0 {
 		text += " A holder and one waiter send " + humanize.Number(rate) + " requests an hour."
 	} else {
@@ -157,20 +168,18 @@ func (s *setting) describe(evidence string) string {
 	if s.skew.failed > 0 {
 		text += " Clocks must differ by less than " + duration(cmp.Or(s.skew.greatestHarmless(), s.skew.failed)) + "."
 	}
-	if len(s.outagesWhere(func(x *search) bool { return x.overlaps > 0 })) > 0 {
+	if len(s.outagesWhere(func(x *search) bool { return x.overlaps > 0 })) > 0 || s.store.outages.overlaps > 0 {
 		text += " A longer outage can lead to two holders."
 	}
 	return text
 }
 
-// requestRate returns the requests per hour, or 0 if that is unknown. It has two significant digits,
-// because it was measured over only a few renewals.
+// requestRate returns the requests per hour, or 0 if that is unknown.
 func (s *setting) requestRate() float64 {
 	if s.requests == 0 || s.partial {
 		return 0
 	}
-	unit := math.Pow(10, math.Floor(math.Log10(s.requests))-1)
-	return math.Round(s.requests/unit) * unit
+	return twoDigits(s.requests)
 }
 
 // usesWhere returns the names of the uses that satisfy f.
@@ -209,7 +218,7 @@ func (t *tuner) addSetting(s *setting) {
 	}
 	if s == t.marked {
 		cell.Remark = t.remark
-		cell.Overloaded = cell.Overloaded || t.lastRound.overloaded() // the final trial was of this setting
+		cell.Overloaded = cell.Overloaded || t.lastRound.overloaded() || s.store.outages.overloaded() // trials of only this setting
 	} else if s.partial {
 		cell.Remark = result.Partial
 	}
@@ -235,11 +244,8 @@ func (t *tuner) addSetting(s *setting) {
 	if rate := s.requestRate(); rate > 0 {
 		add(result.RequestRateName, "1/h", rate, result.LowerIsBetter, 0)
 	}
-	d, measured := result.NewDistribution(result.FailoverName, s.failovers.samples)
-	if measured && s.failovers.sharedFailures > 0 {
-		d.Quantiles = nil // they need independent samples
-	}
-	cell.AddDistribution(d, measured)
+	cell.Metrics = append(cell.Metrics, s.store.metrics()...)
+	cell.AddDistribution(result.NewDistribution(result.FailoverName, s.failovers.samples))
 	if slices.ContainsFunc(s.tallies(), func(x *tally) bool { return x.unchecked != "" }) {
 		cell.Remark = result.Unchecked
 	}
@@ -247,18 +253,16 @@ func (t *tuner) addSetting(s *setting) {
 	t.noteLimits(s)
 }
 
-// noteFailures adds one note that says how many samples and failures the failover times rest on. A
-// holder with many locks gives many samples in one failure, and those are not independent.
+// noteFailures adds one note that says how many failures the failover times rest on.
 func (t *tuner) noteFailures() {
-	var samples, failures []int
+	var failures []int
 	for _, s := range t.measured {
-		if f := &s.failovers; len(f.samples) > 0 && f.sharedFailures > 0 {
-			samples = append(samples, len(f.samples))
-			failures = append(failures, f.sharedFailures)
+		if n := len(s.failovers.samples); n > 0 {
+			failures = append(failures, n)
 		}
 	}
-	if len(samples) > 0 {
-		t.Notef("Each failover is the slowest of %s, which come from %s.", countRange(samples, "sample"), countRange(failures, "failure"))
+	if len(failures) > 0 {
+		t.Notef("Each failover is the slowest of %s.", countRange(failures, "failure"))
 	}
 }
 
@@ -273,7 +277,7 @@ func countRange(counts []int, noun string) string {
 
 // tallies returns the tallies of all experiments with s.
 func (s *setting) tallies() []*tally {
-	all := []*tally{&s.skew.tally, &s.failovers, &s.undisturbed}
+	all := []*tally{&s.skew.tally, &s.failovers, &s.undisturbed, &s.store.outages}
 	for i := range s.outages {
 		all = append(all, &s.outages[i].tally)
 	}

@@ -44,6 +44,9 @@ func (c FailoverConfig) validateApplication() error {
 		return errors.New("an application is measured with its own settings and without further faults; " +
 			"only its failures and samples can be chosen")
 	}
+	if c.isGrid() {
+		return errors.New("failover takes one ttl for a program; to compare several, give them to lockbench tune")
+	}
 	return cmp.Or(
 		checkKnown("failure", c.Failures, []fault.Effect{fault.Crash, fault.Partition, fault.Pause, fault.Terminate}),
 		checkDistinct("failure", c.Failures),
@@ -98,6 +101,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		return errors.New("the replicas fail without any fault, so there is no failover; see locksim probe")
 	}
 	b.Server = calm.Server
+	b.noteNoStoreFailover(c.Target)
 	failures := c.applicationFailures(calm)
 	m := calm.Scenario.Probe.Profile
 	step := leader.Leader       // what the replica is doing when it fails

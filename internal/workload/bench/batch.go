@@ -21,7 +21,7 @@ import (
 // was just renewed outlasts a longer outage than one whose renewal is due. So the holder acquires
 // the locks one after another, spread over one renewal interval. If the library times each lock's
 // renewals from its grant, a single fault then hits each lock at a different point between two
-// renewals. The fault gives one sample for each lock.
+// renewals.
 type batch struct {
 	*session
 	// holder is the number of the client that holds the locks.

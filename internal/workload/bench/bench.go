@@ -132,7 +132,7 @@ type benchmark struct {
 
 // newBenchmark returns a benchmark with an empty result. The caller must call finish.
 func newBenchmark(kind result.Kind, t Target) *benchmark {
-	b := &benchmark{Result: result.New(kind), lab: executor.Lab{Backends: t.Backends}}
+	b := &benchmark{Result: result.New(kind), lab: executor.Lab{Backends: abruptly(t.Backends)}}
 	b.Subject = t.displayName()
 	return b
 }

@@ -4,7 +4,8 @@
 // There are four benchmarks:
 //
 //   - [Acquire] measures how long it takes to get a lock (acquire.go, contended.go).
-//   - [Failover] measures how long a failed holder blocks a lock (failover.go, application.go).
+//   - [Failover] measures how long a failed holder blocks a lock (failover.go, grid.go, watch.go,
+//     application.go).
 //   - [Tune] searches for the ttl and renewal interval that meet a user's needs (tune.go,
 //     setting.go, service.go, advice.go, forecast.go).
 //   - [Peers] compares several locks on one server (peers.go, rounds.go, rating.go, cost.go).
@@ -22,7 +23,7 @@
 //   - A cell is one line in the table of a result. It has the figures for one combination of
 //     parameters, which are called its labels. A tally collects the samples for a cell (tally.go).
 //   - A case is a situation in which an acquire is timed, such as a hand-off; see [Case].
-//   - The answer is the sentence or two that sum up a result.
+//   - The answer sums up a result. Its first sentence is the headline, and the conditions of the figures follow.
 //   - A batch is a set of locks that are tested together, so that one fault hits each at another
 //     point of its lease (batch.go). One client, the holder, holds them all. Another, the waiter, waits
 //     for them. In Failover, a batch has one lock.

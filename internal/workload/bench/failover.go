@@ -22,14 +22,15 @@ import (
 
 // NoFailure is a value for FailoverConfig.Failures that leaves the holder healthy. The cell for
 // NoFailure counts false failovers: the locks that the holder loses although it is healthy.
-const NoFailure fault.Effect = "none"
+const NoFailure fault.Effect = result.NoFailure
 
 // Failures lists the failures that Failover can measure for a lock library. fault.StoreRestart
-// stops the server for one and a half times the ttl. The other faults hit the holder.
+// stops the server for one and a half times the ttl. fault.StoreFailover is an outage that healthy holders
+// should survive; see storefailover.go. The other faults hit the holder.
 func Failures() []fault.Effect {
 	return []fault.Effect{
 		fault.Crash, fault.Partition, fault.PartitionRequests, fault.PartitionReplies,
-		fault.Pause, fault.StoreRestart, NoFailure,
+		fault.Pause, fault.StoreRestart, fault.StoreFailover, NoFailure,
 	}
 }
 
@@ -39,8 +40,11 @@ const holder, waiter = 0, 1
 // FailoverConfig configures Failover. Only Target is required.
 type FailoverConfig struct {
 	Target
+	// TTLs, if not empty, takes the place of Target.TTL. With more than one, the result is a grid, and always has
+	// cells for NoFailure; see grid.go.
+	TTLs []time.Duration
 	// Failures lists the ways in which the holder fails; see [Failures]. The default is a crash
-	// and, if the clients reach the backend over a network, a partition.
+	// and, if the clients reach the backend over a network, a partition. On a cluster, it includes fault.StoreFailover.
 	Failures []fault.Effect
 	// Faults lists sets of background faults, such as latency; see [Conditions]. Each failure is
 	// measured once under each set. The default is one measurement without background faults.
@@ -49,10 +53,13 @@ type FailoverConfig struct {
 	// DefaultFailures, or DefaultApplicationSamples for an application.
 	Samples int
 	// Duration, if set, is the time after which a cell begins no further failure, even if it has fewer
-	// samples. For NoFailure it is how long the holders are watched, by default DefaultWatchTTLs times the ttl.
+	// samples. For NoFailure it is how long the holders are watched, by default DefaultWatchTTLs times the ttl,
+	// or in a grid GridWatchTTLs times the longest ttl.
 	Duration time.Duration
 	// Parallel is the number of pairs of clients that are measured side by side. Zero means DefaultParallel.
 	Parallel int
+	// Remote, if not nil, measures each part of the benchmark in place of this process, by means of [FailoverPart].
+	Remote Remote
 }
 
 // Defaults of FailoverConfig.
@@ -63,6 +70,9 @@ const (
 	// its failure.
 	DefaultParallel  = 8
 	DefaultWatchTTLs = 24
+	GridWatchTTLs    = 8
+	// DefaultStoreFailovers is small because they cannot run side by side, and each takes an election and a ttl.
+	DefaultStoreFailovers = result.MinSamples
 )
 
 // Validate checks c without starting a server.
@@ -74,13 +84,23 @@ func (c FailoverConfig) Validate() error {
 	if c.Parallel < 0 || c.Parallel > limit {
 		return fmt.Errorf("parallel %d is not between 1 and %d", c.Parallel, limit)
 	}
-	return cmp.Or(
+	if slices.Contains(c.Failures, fault.StoreFailover) && !c.storeFailsOver() {
+		return fmt.Errorf("backend %s has no failover of its own to time; a cluster such as nats-cluster has one", c.Backend)
+	}
+	err := cmp.Or(
 		checkKnown("failure", c.Failures, Failures()),
 		checkDistinct("failure", c.Failures),
+		checkDistinct("ttl", c.TTLs),
 		validateEffort(cmp.Or(c.Samples, DefaultFailures), cmp.Or(c.Duration, 1)),
 		conditions(c.Faults).validate(),
-		c.Target.Validate(),
 	)
+	if n := len(c.ttls()) * len(conditions(c.Faults).orNone()); err == nil && n > maxParts {
+		return fmt.Errorf("the ttls and faults have %d combinations, and the limit is %d", n, maxParts)
+	}
+	for _, c.TTL = range c.ttls() {
+		err = cmp.Or(err, c.Target.Validate())
+	}
+	return err
 }
 
 // Failover measures the time from a holder's failure until a waiting client has the lock.
@@ -89,18 +109,14 @@ func Failover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
 		return nil, err
 	}
 	b := newBenchmark(result.Failover, c.Target)
-	if c.Subject.Application != nil {
-		err := b.applicationFailover(ctx, c)
+	err := b.measureParts(ctx, c)
+	switch {
+	case c.Subject.Application != nil:
 		return b.finish(ctx, err, applicationAnswer(c.Subject.Application, b.Cells))
+	case c.isGrid():
+		return b.finish(ctx, err, gridAnswer(b.Cells)+storeAnswer(b.Cells))
 	}
-	err := b.failover(ctx, c, func(f fault.Effect, faults fault.Plan) []result.Label {
-		return slices.Concat(
-			[]result.Label{{Key: result.FailureLabel, Value: string(f)}},
-			conditions(c.Faults).labels(faults),
-			leaseLabels(c.Target),
-		)
-	})
-	return b.finish(ctx, err, failoverAnswer(b.Cells))
+	return b.finish(ctx, err, failoverAnswer(b.Cells)+storeAnswer(b.Cells))
 }
 
 // failoverAnswer returns the sentence that sums up the result. It describes the first kind of
@@ -113,17 +129,26 @@ func failoverAnswer(cells []result.Cell) string {
 	switch f := fault.Effect(cells[0].Label(result.FailureLabel)); f {
 	case NoFailure:
 		return fmt.Sprintf("Healthy holders with ttl %s: %s.", ttl, summarizeSeries(cells, result.FailureLabel, string(f)))
-	case fault.PartitionRequests, fault.PartitionReplies:
-		return fmt.Sprintf("Failover after a one-way partition, ttl %s: %s.", ttl, summarizeSeries(cells, result.FailureLabel, string(f)))
+	case fault.StoreFailover:
+		return "" // storeAnswer says it
 	default:
-		return fmt.Sprintf("Failover after a %s, ttl %s: %s.", f, ttl, summarizeSeries(cells, result.FailureLabel, string(f)))
+		return fmt.Sprintf("Failover after %s, ttl %s: %s.", aFailure(f), ttl, summarizeSeries(cells, result.FailureLabel, string(f)))
 	}
+}
+
+// aFailure returns a noun phrase for a failure.
+func aFailure(f fault.Effect) string {
+	if f == fault.PartitionRequests || f == fault.PartitionReplies {
+		return "a one-way partition"
+	}
+	return "a " + string(f)
 }
 
 // failover starts the clients, and adds a cell for each combination of a failure and a set of
 // background faults. The labels callback returns the labels of the cell for such a combination.
 func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(fault.Effect, fault.Plan) []result.Label) error {
 	all := conditions(c.Faults).orNone()
+	storeSamples := cmp.Or(c.Samples, DefaultStoreFailovers)
 	c.Samples = cmp.Or(c.Samples, DefaultFailures)
 	c.Parallel = cmp.Or(c.Parallel, min(DefaultParallel, c.Samples))
 	return b.run(ctx, c.Target, 2*c.Parallel, all.skewed(2*c.Parallel), func(s *session) error {
@@ -132,6 +157,7 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 		if err != nil {
 			return err
 		}
+		f.storeSamples = storeSamples
 		if !f.renews && b.Kind == result.Failover {
 			b.Notef("The lock is not renewed, so its holders fail within %s of acquiring it.",
 				humanize.Duration(s.PollEvery+s.RenewEvery))
@@ -152,11 +178,7 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 					b.Incomplete = true
 					err = nil
 				}
-				name := result.FailoverName
-				if failure == NoFailure {
-					name = "" // the cell has no times, only a count of lost locks
-				}
-				b.addCell(t, name, err != nil, labels(failure, faults)...)
+				b.addCell(t, timedAfter(failure), err != nil, labels(failure, faults)...)
 				if err != nil {
 					return err
 				}
@@ -167,6 +189,18 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 		}
 		return nil
 	})
+}
+
+// timedAfter returns the name of the times in the cell of a failure.
+func timedAfter(failure fault.Effect) string {
+	switch failure {
+	case NoFailure:
+		return "" // the cell has no times, only a count of lost locks
+	case fault.StoreFailover:
+		return result.StoreOutageName
+	default:
+		return result.FailoverName
+	}
 }
 
 // noteIgnoredTTL adds a note to the result if the failovers in t took much more or much less time
@@ -195,6 +229,8 @@ type failer struct {
 	c FailoverConfig
 	// renews reports whether the lock renews its leases.
 	renews bool
+	// storeSamples takes the place of c.Samples for fault.StoreFailover.
+	storeSamples int
 	// row describes the cell that is being measured.
 	row Step
 }
@@ -206,7 +242,8 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	if err := s.supported(slices.Concat(c.Faults...)...); err != nil {
 		return nil, err
 	}
-	if len(c.Failures) == 0 {
+	byDefault := len(c.Failures) == 0
+	if byDefault {
 		c.Failures = []fault.Effect{fault.Crash}
 		if s.canInject(fault.Partition) == nil {
 			c.Failures = append(c.Failures, fault.Partition)
@@ -219,17 +256,29 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	}
 	f := &failer{session: s, c: c}
 	var err error
-	if f.renews, err = s.renewsLeases(t); err == nil && !f.renews && slices.Contains(c.Failures, NoFailure) {
-		err = errors.New("the lock is not renewed, so it has no false failovers to count")
+	if f.renews, err = s.renewsLeases(t); err != nil {
+		return nil, err
 	}
-	return f, err
+	if !f.renews {
+		if slices.Contains(c.Failures, NoFailure) || slices.Contains(c.Failures, fault.StoreFailover) {
+			err = errors.New("the lock is not renewed, so it has no false failovers to count")
+		}
+		return f, err
+	}
+	if c.isGrid() && !slices.Contains(c.Failures, NoFailure) {
+		f.c.Failures = append(slices.Clip(f.c.Failures), NoFailure)
+	}
+	if byDefault && c.storeFailsOver() {
+		f.c.Failures = append(f.c.Failures, fault.StoreFailover)
+	}
+	return f, nil
 }
 
 // canInject returns an error if the failure f cannot be injected with this subject and backend. It
-// finds out by starting the fault and ending it at once. A crash and a restart of the server are
+// finds out by starting the fault and ending it at once. A crash and the faults of the server are
 // assumed to work, because trying them would disrupt the clients.
 func (s *session) canInject(f fault.Effect) error {
-	if f == NoFailure || f == fault.Crash || f == fault.StoreRestart {
+	if f == NoFailure || f == fault.Crash || f.Info().OnStore() {
 		return nil
 	}
 	return s.supported(fault.Fault{Effect: f, Target: holder})
@@ -250,7 +299,7 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	partition := size(faults, fault.Partition)
 	limit := f.callLimit() + 2*partition + size(faults, fault.ClockOffset).Abs()
 	if failure == NoFailure {
-		return f.watch(max(cmp.Or(f.c.Duration, DefaultWatchTTLs*f.TTL), PartitionPeriod*partition), limit, t)
+		return f.watch(max(f.c.watchSpan(), PartitionPeriod*partition), limit, t)
 	}
 	pairs := f.c.Parallel
 	if failure.Info().OnStore() {
@@ -258,6 +307,9 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	}
 	began := f.Now()
 	inTime := func() bool { return f.c.Duration == 0 || f.Now()-began < f.c.Duration }
+	if failure == fault.StoreFailover {
+		return f.storeFailovers(inTime, t)
+	}
 	// A holder that has lost its lock before its failure gives no sample. Some locks always do.
 	var lost atomic.Int64
 	for t.stuck == 0 && t.count() < f.c.Samples && lost.Load() < int64(f.c.Samples) && inTime() {
@@ -391,41 +443,4 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 		}
 	}
 	return int(notKept.Load()), err
-}
-
-// watch measures the cell of NoFailure. It lets each healthy holder keep its lock for the time span. It then adds
-// a metric to t: the number of lost locks per hour of holding, with a confidence interval. The argument limit is
-// how long to wait for one call of a client.
-func (f *failer) watch(span, limit time.Duration, t *tally) error {
-	f.showProgress(0)
-	var lost int64
-	var held, watched time.Duration
-	err := f.runPairs(f.c.Parallel, limit, t, func(b *batch, _ int) error {
-		began := f.Now()
-		b.harmed = true
-		f.Sleep(span)
-		until := f.Now()
-		// If the run has been stopped, the holder cannot say whether it has the lock. Then only the waiter's grant counts.
-		kept := b.stillHeld(0) || f.Err() != nil && !b.taken()
-		t.update(func() {
-			watched = max(watched, until-began)
-			if !kept {
-				lost++
-				until = cmp.Or(b.awaited[0].Times().Granted, until)
-			}
-			held += max(0, until-began)
-		})
-		return nil
-	})
-	if watched == 0 {
-		return err
-	}
-	low, high := result.PoissonInterval(lost)
-	hours := max(held, time.Millisecond).Hours()
-	t.metrics = append(t.metrics, result.Metric{
-		Name: result.FalseFailoversName, Unit: "1/h", Value: float64(lost) / hours, Low: low / hours,
-		High: high / hours, Better: result.LowerIsBetter,
-	})
-	t.remark = fmt.Sprintf("%d of %d lost in %s", lost, f.c.Parallel, humanize.Duration(watched.Round(100*time.Millisecond)))
-	return err
 }

@@ -24,7 +24,6 @@ const forP99 = bench.DefaultSamples
 
 var crash = []fault.Effect{fault.Crash}
 
-// Each failure gets a benchmark of its own, because the check of a sample reads all earlier faults of its benchmark.
 func TestFailoverIsTheRestOfTheLease(t *testing.T) {
 	failures := []fault.Effect{fault.Crash, fault.Partition, fault.PartitionRequests, fault.Pause}
 	for _, failure := range slow.Size(failures[:2], failures) {

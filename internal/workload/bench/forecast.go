@@ -23,6 +23,8 @@ type forecast struct {
 	// final is the ttl of the final trial, which has finalRounds rounds.
 	final       time.Duration
 	finalRounds int
+	// storeRounds is the number of the store's own failovers, which follow the final trial.
+	storeRounds int
 	// inTurn is the number of trials in a round if they cannot run at the same time, and otherwise 1.
 	inTurn int
 	// overrun is by how much the latest round took longer than its ttls, as when clients start slowly.
@@ -59,6 +61,9 @@ func (c TuneConfig) forecast() forecast {
 	if a := c.Subject.Application; a != nil && replica.Collide(a, c.Backend, c.Backends) {
 		f.inTurn = len(outages)*searchWidth + roundTakeovers
 	}
+	if c.Subject.Application == nil && c.storeFailsOver() {
+		f.storeRounds = DefaultStoreFailovers
+	}
 	return f
 }
 
@@ -69,7 +74,7 @@ func (f forecast) round(ttl time.Duration) time.Duration {
 
 // total returns the expected length of all the work in f.
 func (f forecast) total() time.Duration {
-	d := time.Duration(f.finalRounds) * f.round(f.final)
+	d := time.Duration(f.finalRounds+f.storeRounds) * f.round(f.final)
 	for _, ttl := range f.searches {
 		d += searchRounds * f.round(ttl)
 	}

@@ -71,7 +71,7 @@ func TestTuneService(t *testing.T) {
 	c := bench.TuneConfig{Needs: result.Needs{MaxFailover: time.Minute}, TTLs: []time.Duration{3 * s}}
 	r := must(t)(tuneService(t, "", "{ttl-ms}", c))
 	wantText(t, r.Answer, "Use ttl 3s: fails over within")
-	wantText(t, r.Answer, "and survives an outage (hold, partition, disconnect or pause)")
+	wantText(t, r.Answer, "An outage is a hold, partition, disconnect or pause.")
 	wantText(t, r.Answer, "requests an hour")
 	if r.Failed || r.Incomplete || strings.Contains(r.Answer, "two holders") {
 		t.Errorf("%+v", r)

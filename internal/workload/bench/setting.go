@@ -51,10 +51,12 @@ type setting struct {
 	// renewedEvery is the interval at which an undisturbed holder was seen to send requests, or 0
 	// if it sent too few to tell.
 	renewedEvery time.Duration
-	// parallel is the number of locks in a failover trial. Each lock gives one sample.
+	// parallel is the number of locks in a failover trial.
 	parallel int
-	// failovers has the measured failover times.
+	// failovers has the failover time of each failure.
 	failovers tally
+	// store has the outcomes of the store's own failovers, which are tried only with the setting that the answer names.
+	store storeTally
 	// outages[i] is the search for the longest survivable outage of one kind. The kinds are in the
 	// same order as in the package variable "outages".
 	outages [len(outages)]search
@@ -445,7 +447,7 @@ func (s *session) cutOff() (*batch, error) {
 }
 
 // powerLoss imitates a holder whose machine loses power just after a renewal. The holder has n
-// locks, and the failover time of each lock is added to t. A power loss gives the slowest failover,
+// locks, and the slowest of their failovers is added to t. A power loss gives the slowest failover,
 // because nothing closes the holder's connections and a whole ttl is still to run.
 //
 // If the lock renews its leases, the power loss follows the holder's nth request, counted from a
@@ -483,8 +485,14 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	if err != nil {
 		return b, errors.Join(err, heal())
 	}
-	t.update(func() { t.sharedFailures++ })
-	_, err = b.takeOver(kept, began, heal, t)
+	// The locks share one failure, so together they are one sample.
+	var each tally
+	_, err = b.takeOver(kept, began, heal, &each)
+	if each.stuck > 0 {
+		t.addStuck(each.stuckAfter)
+	} else if len(each.samples) > 0 {
+		t.add(slices.Max(each.samples))
+	}
 	b.restart = restart
 	return b, err
 }

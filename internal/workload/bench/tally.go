@@ -25,8 +25,6 @@ type tally struct {
 	mu sync.Mutex
 	// samples has the measured times, in the order in which they were added.
 	samples []time.Duration
-	// sharedFailures counts the failures that each gave several of the samples, as those of Tune do.
-	sharedFailures int
 	// stuck counts the operations, such as acquires, for which the benchmark gave up waiting. They
 	// gave no sample. They were also the slowest operations, so quantiles of the remaining samples
 	// would be too low. A cell with any stuck operation therefore reports no quantiles.

@@ -244,6 +244,9 @@ func Tune(ctx context.Context, c TuneConfig) (*result.Result, error) {
 		t.addSetting(s)
 	}
 	t.noteFailures()
+	if c.Subject.Application != nil {
+		t.noteNoStoreFailover(c.Target)
+	}
 	return t.finish(ctx, err, answer+t.assumptions())
 }
 

@@ -337,10 +337,11 @@ func TestTuneRejectsContradiction(t *testing.T) {
 	}
 }
 
+// A holder has many locks when it fails, but their failovers are no independent samples.
 func TestTuneCountsItsFailures(t *testing.T) {
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), TTLs: []time.Duration{ttl}}))
-	wantText(t, strings.Join(r.Notes, "\n"), "samples, which come from 4 failures")
-	if d := r.Cells[0].Distribution(); d.Count == 0 || len(d.Quantiles) > 0 {
+	wantText(t, strings.Join(r.Notes, "\n"), "the slowest of 4 failures")
+	if d := r.Cells[0].Distribution(); d.Count != 4 || len(d.Quantiles) > 0 {
 		t.Errorf("%+v", d)
 	}
 }
@@ -349,8 +350,8 @@ func TestTuneCountsItsFailures(t *testing.T) {
 func TestTuneCountsTheFailuresOfAllSettingsInOneNote(t *testing.T) {
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: reference(t), TTLs: []time.Duration{ttl, 2 * ttl}}))
 	notes := strings.Join(r.Notes, "\n")
-	wantText(t, notes, "samples, which come from 3 to 4 failures")
-	if n := strings.Count(notes, "which come from"); n != 1 {
+	wantText(t, notes, "the slowest of 3 to 4 failures")
+	if n := strings.Count(notes, "the slowest of"); n != 1 {
 		t.Errorf("%d notes count the failures, want 1:\n%s", n, notes)
 	}
 }

@@ -22,6 +22,8 @@ func newChart(r *result.Result) *drawing {
 	switch key, cells := curveOf(r); {
 	case r.Kind == result.Tune:
 		d.tune(r)
+	case isGrid(r):
+		d.grid(r)
 	case key != "":
 		d.curve(key, cells)
 	default:

@@ -19,18 +19,20 @@ var (
 // page is the data of the HTML template.
 type page struct {
 	*result.Result
-	CSS     template.CSS
-	Setup   string
-	Caption string
-	Chart   template.HTML
-	Table   table
-	Facts   []fact
+	CSS                  template.CSS
+	Headline, Conditions string
+	Setup                string
+	Caption              string
+	Chart                template.HTML
+	Table                table
+	Facts                []fact
 }
 
 // writeHTML writes r, which must be sanitized, as a self-contained page with the chart c, if that is not nil.
 // The page has no scripts, and its content security policy forbids loading anything.
 func writeHTML(w io.Writer, r *result.Result, c *drawing) error {
 	p := page{Result: r, CSS: template.CSS(pageStyle), Setup: setup(r), Table: newTable(r), Facts: facts(r)}
+	p.Headline, p.Conditions = r.Headline()
 	if c != nil {
 		p.Caption, p.Chart = c.caption, template.HTML(c.svg()) // its text is escaped
 	}

@@ -20,6 +20,7 @@ const (
 
 const (
 	blue, orange, green, red = "#2f6fc4", "#c8641b", "#1a7f45", "#b3261e"
+	purple, teal             = "#7b4bb7", "#00838f"
 	black, dim, gray         = "#000", "#95a1b2", "#dde0e6"
 )
 
@@ -29,6 +30,10 @@ type drawing struct {
 	marks   []mark
 	caption string
 	height  float64
+	// minLeft is the least width of the ticks of the y axis, by which two plots are aligned.
+	minLeft float64
+	// below is a second plot under this one, or nil.
+	below *drawing
 }
 
 type point struct{ x, y float64 }
@@ -75,9 +80,22 @@ func (d *drawing) add(marks ...mark) { d.marks = append(d.marks, marks...) }
 // svg returns the drawing as an SVG document.
 func (d *drawing) svg() []byte {
 	var c canvas
+	height := 0.0
+	for plot := d; plot != nil; plot = plot.below {
+		height += plot.height
+	}
 	fmt.Fprintf(&c, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %.0f" font-family="sans-serif" font-size="%d">`+
-		`<rect width="100%%" height="100%%" fill="#fff"/>`+"\n", chartWidth, d.height, fontSize)
-	left, right, top, bottom := 0.0, float64(chartWidth-rowHeight), float64(padding), d.height-rowHeight
+		`<rect width="100%%" height="100%%" fill="#fff"/>`+"\n", chartWidth, height, fontSize)
+	for plot, at := d, 0.0; plot != nil; plot, at = plot.below, at+plot.height {
+		plot.paint(&c, at)
+	}
+	c.WriteString("</svg>\n")
+	return c.Bytes()
+}
+
+// paint draws the plot on c, downwards from the given height.
+func (d *drawing) paint(c *canvas, at float64) {
+	left, right, top, bottom := d.minLeft, float64(chartWidth-rowHeight), at+padding, at+d.height-rowHeight
 	for _, m := range d.marks {
 		if m.name != "" {
 			y := top + fontSize/2
@@ -94,7 +112,7 @@ func (d *drawing) svg() []byte {
 		left = max(left, letterWidth*float64(utf8.RuneCountInString(t.label))+2*padding)
 	}
 	if d.x.label != "" {
-		c.text(point{(left + right) / 2, d.height - fontSize}, "middle", d.x.label)
+		c.text(point{(left + right) / 2, at + d.height - fontSize}, "middle", d.x.label)
 		bottom -= rowHeight
 	}
 	x := func(v float64) float64 { return left + d.x.fraction(v)*(right-left) }
@@ -114,8 +132,6 @@ func (d *drawing) svg() []byte {
 		}
 		c.draw(m, placed...)
 	}
-	c.WriteString("</svg>\n")
-	return c.Bytes()
 }
 
 // canvas collects SVG elements.

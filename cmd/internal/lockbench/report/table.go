@@ -41,8 +41,13 @@ const none = "-"
 
 const twoHolders = "two holders"
 
+const latencyLegend = "latency: each way, so a request takes twice that longer."
+
 // newTable returns the table of r.
 func newTable(r *result.Result) table {
+	if isGrid(r) {
+		return gridTable(r)
+	}
 	t := table{cells: r.Cells}
 	for _, c := range r.Cells {
 		t.Rows = append(t.Rows, row{Advised: c.Remark == result.Advised, Broken: c.Overlaps > 0})
@@ -53,7 +58,7 @@ func newTable(r *result.Result) table {
 		}
 	}
 	if varies(r.Cells, "latency") {
-		t.Legend = append(t.Legend, "latency: each way, so a request takes twice that longer.")
+		t.Legend = append(t.Legend, latencyLegend)
 	}
 	switch {
 	case r.Kind == result.Tune:
@@ -109,10 +114,13 @@ func (t *table) addTimeColumns(r *result.Result) {
 	t.add(column{Name: "slowest", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return duration(float64(d.Max)) }))
 	t.add(column{Name: "ratio", Number: true, legend: "p50 over that of " + r.Subject}, metric(result.ReferenceRatioName))
 	t.addCostColumns()
-	t.add(column{Name: "lost/h", Number: true}, metric(result.FalseFailoversName))
+	t.addHealthyColumns()
 	t.add(column{Name: "requests", Number: true, Optional: true, legend: "of one acquire"}, metric(result.RequestsName))
 	t.add(column{Name: "/CAS", Number: true, Optional: true, legend: "p50 over that of one raw conditional write"},
 		metric(result.BaselineRatioName))
+	if slices.ContainsFunc(r.Cells, func(c result.Cell) bool { return c.Distribution().Name == result.StoreOutageName }) {
+		t.Legend = append(t.Legend, "store-failover: the times are those until the store grants a lock again.")
+	}
 	if missing && r.Kind != result.Peers {
 		t.Legend = append(t.Legend, "A p50 needs 6 samples, and a p99 needs 368.")
 	}
@@ -141,8 +149,7 @@ func (t *table) addTuneColumns() {
 		}
 		return metric(result.SkewBreaksName)(c)
 	})
-	t.add(column{Name: "req/h", Number: true, legend: "of a holder and one waiter"},
-		metric(result.RequestRateName))
+	t.add(requestsColumn, metric(result.RequestRateName))
 	t.add(column{}, remark)
 	for _, c := range t.cells {
 		if slices.ContainsFunc(c.Metrics, func(m result.Metric) bool { return m.Overlaps > 0 }) {

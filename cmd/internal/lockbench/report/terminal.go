@@ -22,7 +22,8 @@ const (
 func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 	r = sanitized(r)
 	t := newTable(r)
-	head := slices.Concat(paragraph(r.Answer), paragraph(r.Settings...), paragraph(setup(r)))
+	headline, conditions := r.Headline()
+	head := slices.Concat(paragraph(headline), paragraph(r.Settings...), paragraph(conditions, setup(r)))
 	tail := r.Notes
 	if verbose {
 		tail = append(tail, otherMetrics(r)...)

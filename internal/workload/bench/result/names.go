@@ -16,6 +16,8 @@ const (
 	// FailoverName is the time from a holder's failure to the grant to a client that was waiting.
 	// For an application, it is how long the failure interrupted the work or a task.
 	FailoverName = "failover"
+	// StoreOutageName is the time from the death of the store's leader until the store grants a free lock again.
+	StoreOutageName = "outage"
 )
 
 // Values of Metric.Name in an Acquire, Failover or Peers result.
@@ -39,6 +41,10 @@ const (
 	ReferenceRatioName = "p50/reference"
 	// FalseFailoversName is how often a healthy holder loses a lock, per hour of holding it.
 	FalseFailoversName = "false failovers/h"
+	// StoreFailoversName is the number of times that the store's leader was stopped. A Tune result may have it too.
+	StoreFailoversName = "store failovers"
+	// StoreLossesName is how many of those cost a healthy holder a lock.
+	StoreLossesName = "store failovers with a loss"
 )
 
 // Values of Metric.Name in a Tune result, which has a cell for each lease setting. A setting is a
@@ -62,7 +68,7 @@ const (
 	// cell has this metric instead of SkewBreaksName.
 	SkewToleratedName = "skew tolerated"
 	// RequestRateName is the number of requests per hour that a holder and one waiter send for one
-	// lock.
+	// lock. A Failover result has it in the cells that have FalseFailoversName.
 	RequestRateName = "requests/h"
 )
 
@@ -78,6 +84,9 @@ const (
 	TTLLabel     = "ttl"     // the length of the lease
 	RenewLabel   = "renew"   // the renewal interval that the lock was asked to use, or that an application showed
 )
+
+// NoFailure is the value of FailureLabel in a cell whose holders were only watched.
+const NoFailure = "none"
 
 // Values of Cell.Remark in any result.
 const (

@@ -40,7 +40,7 @@ type Result struct {
 	Schema string `json:"schema"`
 	// Kind is the benchmark that was run.
 	Kind Kind `json:"kind"`
-	// Answer states the result in a sentence or two.
+	// Answer states the result in one sentence, which its conditions may follow; see Headline.
 	Answer string `json:"answer,omitempty"`
 	// Settings is set in a Tune result. It has the advised ttl and renewal interval, as
 	// configuration that the user can paste. There is one line for each way to run the lock, such
@@ -143,7 +143,7 @@ type Metric struct {
 	// Name says what was measured; see the constants in names.go.
 	Name string `json:"name"`
 	// Unit is the unit of Value: "ns" for a time, "1/h" for a rate per hour, "x" for a ratio,
-	// "requests" or "round trips".
+	// "requests", "round trips" or "failovers".
 	Unit  string  `json:"unit"`
 	Value float64 `json:"value"`
 	// Low and High bound the 95% confidence interval of Value. Both are 0 if there is no interval,
