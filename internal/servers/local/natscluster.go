@@ -64,6 +64,8 @@ func (c *NATS) KillServer(name string) error {
 	if err == nil && n.server != nil {
 		silent, nothing := n.options.Clone(), &server.SubjectPermission{Deny: []string{">"}}
 		silent.Cluster.Permissions = &server.RoutePermissions{Import: nothing, Export: nothing}
+		// New permissions apply in full only to new routes, and a change of compression closes all old ones.
+		silent.Cluster.Compression.Mode = server.CompressionS2Fast
 		err = n.server.ReloadOptions(silent)
 	}
 	if err != nil {

@@ -85,7 +85,7 @@ func TestGridKeepsThePartsBeforeAnError(t *testing.T) {
 func TestStoreFailoverCostsAShortLease(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	target := bench.Target{Subject: builtIn(t, "reference"), Backend: "nats-cluster", Backends: servers.All()}
+	target := bench.Target{Subject: builtIn(t, "reference"), Backend: "nats-cluster", Backends: servers.All(), TTL: 3 * s}
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: target, Failures: []fault.Effect{fault.StoreFailover}}))
 	if c := r.Cells[0]; c.Value(result.StoreFailoversName) != 6 || c.Value(result.StoreLossesName) != 6 || r.Failed {
 		t.Errorf("%+v", r)
