@@ -98,7 +98,12 @@ func gridTable(r *result.Result) table {
 		return duration(float64(slices.MaxFunc(c.Distributions, func(a, b result.Distribution) int { return cmp.Compare(a.Max, b.Max) }).Max))
 	})
 	t.addHealthyColumns()
-	t.add(column{}, remark)
+	t.add(column{}, func(c result.Cell) string {
+		if c.Overloaded {
+			c.Remark = "" // the host may be its cause, and both would make the row too wide
+		}
+		return remark(c)
+	})
 	return t
 }
 
