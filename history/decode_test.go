@@ -34,12 +34,12 @@ func TestEveryFieldSurvivesJSON(t *testing.T) {
 
 func TestReadLongLine(t *testing.T) {
 	line := strings.Repeat("x", maxLine-1)
-	longest := lineReader{text: bufio.NewReaderSize(strings.NewReader(line+"\n"), maxLine)}
+	longest := lineReader{text: bufio.NewReaderSize(strings.NewReader(line+"\n"), maxLine), limit: maxSize}
 	if got, err := longest.next(); err != nil || string(got) != line {
 		t.Errorf("read %d of %d bytes, error %v", len(got), len(line), err)
 	}
 	endless := strings.NewReader(strings.Repeat("x", 2*maxLine))
-	if _, err := (&lineReader{text: bufio.NewReaderSize(endless, maxLine)}).next(); err == nil || endless.Len() == 0 {
+	if _, err := (&lineReader{text: bufio.NewReaderSize(endless, maxLine), limit: maxSize}).next(); err == nil || endless.Len() == 0 {
 		t.Errorf("error %v with %d bytes left", err, endless.Len())
 	}
 }

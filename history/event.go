@@ -215,40 +215,63 @@ func (e *Event) needsTask() bool {
 // misplacedField returns the name of a field that is set although it does not apply to e, or "".
 func (e *Event) misplacedField() string {
 	calls := []Op{OpAcquire, OpRenew, OpRelease, OpInspect, OpClose}
-	misplaced := ""
-	check := func(name string, isSet, applies bool) {
-		if isSet && !applies {
-			misplaced = name
-		}
+	switch {
+	case e.NotApplied && !e.is(infoOnly, OpAcquire, OpRenew, OpRelease) && !e.Acknowledges:
+		return "not_applied"
+	case e.Unsure && !e.is(failOnly, OpAcquire):
+		return "unsure"
+	case e.TimedOut && !e.is(failOrInfo, OpAcquire, OpGiveUp) && !e.is(failOnly, OpExit):
+		return "timed_out"
+	case e.Refused && !e.is(failOrInfo, calls...) && !e.is(failOnly, OpExit):
+		return "refused"
+	case e.Held && !e.is(failOrInfo, OpAcquire) && !e.is(failOnly, OpExit):
+		return "held"
+	case e.Fenced && !e.is(anyPhase, OpRead, OpWrite):
+		return "fenced"
+	case e.Background && !e.is(invokeOnly, OpRenew):
+		return "background"
+	case e.Confirmed && e.Op != OpAsk:
+		return "confirmed"
+	case e.AutoRenew && !e.is(okOnly, OpAcquire):
+		return "auto_renew"
+	case e.HasLimit && !e.is(invokeOnly, OpAcquire):
+		return "has_limit"
+	case e.Try && !e.is(invokeOnly, OpAcquire):
+		return "try"
+	case e.Fault != nil && e.Op != OpFault:
+		return "fault"
+	case e.Requests != 0 && !e.is(anyResult, calls...):
+		return "requests"
+	case e.NotAfter != 0 && (!e.is(infoOnly, OpAcquire, OpRenew, OpRelease) || e.NotApplied):
+		return "not_after"
+	case e.LeaseFrom != 0 && !e.is(okOnly, OpAcquire):
+		return "lease_from"
+	case e.NotBefore != 0 && !e.is(okOnly, OpAcquire, OpRenew, OpAsk) && e.Op != OpLost:
+		return "not_before"
+	case e.Value != 0 && !e.is(anyPhase, OpRead, OpWrite, OpLoad, OpStore):
+		return "value"
+	case e.Delay != 0 && e.Op != OpWork:
+		return "delay"
+	case e.Conditional && e.Op != OpWork:
+		return "conditional"
+	case e.NoRenewal && (e.Op != OpRequest || e.TTL != 0):
+		return "no_renewal"
+	case e.Slow && !e.is(invokeOnly, OpTask):
+		return "slow"
+	case e.Acknowledges && (e.Op != OpRequest || e.Claims):
+		return "acknowledges"
+	case e.Claims && e.Op != OpRequest:
+		return "claims"
+	case e.Task != "" && !e.needsTask():
+		return "task"
+	case e.TTL != 0 && !e.is(failOnly, OpAcquire) && !e.is(anyPhase, OpAsk, OpRequest, OpClaim):
+		return "ttl"
+	case e.Holder != nil && !e.is(failOnly, OpAcquire) && !e.is(okOnly, OpInspect):
+		return "holder"
+	case e.OldToken != 0 && (!e.is(okOnly, OpAcquire) || e.Mode != Shared):
+		return "old_token"
 	}
-	check("old_token", e.OldToken != 0, e.is(okOnly, OpAcquire) && e.Mode == Shared)
-	check("holder", e.Holder != nil, e.is(failOnly, OpAcquire) || e.is(okOnly, OpInspect))
-	check("ttl", e.TTL != 0, e.is(failOnly, OpAcquire) || e.is(anyPhase, OpAsk, OpRequest, OpClaim))
-	check("task", e.Task != "", e.needsTask())
-	check("claims", e.Claims, e.Op == OpRequest)
-	check("acknowledges", e.Acknowledges, e.Op == OpRequest && !e.Claims)
-	check("slow", e.Slow, e.is(invokeOnly, OpTask))
-	check("no_renewal", e.NoRenewal, e.Op == OpRequest && e.TTL == 0)
-	check("conditional", e.Conditional, e.Op == OpWork)
-	check("delay", e.Delay != 0, e.Op == OpWork)
-	check("value", e.Value != 0, e.is(anyPhase, OpRead, OpWrite, OpLoad, OpStore))
-	check("not_before", e.NotBefore != 0, e.is(okOnly, OpAcquire, OpRenew, OpAsk) || e.Op == OpLost)
-	check("lease_from", e.LeaseFrom != 0, e.is(okOnly, OpAcquire))
-	check("not_after", e.NotAfter != 0, e.is(infoOnly, OpAcquire, OpRenew, OpRelease) && !e.NotApplied)
-	check("requests", e.Requests != 0, e.is(anyResult, calls...))
-	check("fault", e.Fault != nil, e.Op == OpFault)
-	check("try", e.Try, e.is(invokeOnly, OpAcquire))
-	check("has_limit", e.HasLimit, e.is(invokeOnly, OpAcquire))
-	check("auto_renew", e.AutoRenew, e.is(okOnly, OpAcquire))
-	check("confirmed", e.Confirmed, e.Op == OpAsk)
-	check("background", e.Background, e.is(invokeOnly, OpRenew))
-	check("fenced", e.Fenced, e.is(anyPhase, OpRead, OpWrite))
-	check("held", e.Held, e.is(failOrInfo, OpAcquire) || e.is(failOnly, OpExit))
-	check("refused", e.Refused, e.is(failOrInfo, calls...) || e.is(failOnly, OpExit))
-	check("timed_out", e.TimedOut, e.is(failOrInfo, OpAcquire, OpGiveUp) || e.is(failOnly, OpExit))
-	check("unsure", e.Unsure, e.is(failOnly, OpAcquire))
-	check("not_applied", e.NotApplied, e.is(infoOnly, OpAcquire, OpRenew, OpRelease) || e.Acknowledges)
-	return misplaced
+	return ""
 }
 
 // checkUTF8 rejects a lock name that has invalid UTF-8, or U+FFFD. Package encoding/json replaces

@@ -63,7 +63,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		return strings.ReplaceAll("acquire P,renew P,release P,inspect P,close P,", "P", phase)
 	}
 	for fields, allowed := range map[string]string{
-		"Lock=":                       "crash,close,extend,reenter,leave,downgrade,repeat,cancel," + strings.ReplaceAll(ofWorld, " ", ","),
+		"Lock=":                       "crash,close,extend,reenter,leave,downgrade,repeat,cancel,expect," + strings.ReplaceAll(ofWorld, " ", ","),
 		"Holder=0":                    "acquire fail,inspect ok",
 		"Task=t1":                     "submit,task",
 		"Claims":                      "",

@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"bytes"
 	"encoding"
 	jsonv1 "encoding/json"
 	"encoding/json/jsontext"
@@ -22,12 +23,18 @@ var (
 		jsontext.AllowInvalidUTF8(true),
 	)
 	allFields = json.JoinOptions(someFields, json.RejectUnknownMembers(true))
+	// plainFields accepts a part of what allFields does, with the same result unless the text has a null.
+	plainFields = json.JoinOptions(json.RejectUnknownMembers(true), jsonv1.FormatDurationAsNano(true))
 )
 
 // Unmarshal decodes one JSON value. A field that is null counts as left out, unless it has the tag
 // null:"refused". An integer may be written as 1200.0 or 1.2e3. Unknown and repeated names are errors.
 // An error in text is an [*Error].
 func Unmarshal(text []byte, into any) error {
+	// Looking at each value takes most of the time, and nearly all lines of a history need none of it.
+	if !bytes.Contains(text, []byte("null")) && json.Unmarshal(text, into, plainFields) == nil {
+		return nil
+	}
 	if err := json.Unmarshal(text, into, allFields); err != nil {
 		return explain(text, err)
 	}
