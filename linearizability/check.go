@@ -28,6 +28,21 @@ import (
 // only the properties of those rules. But if the input is invalid or ctx is already done, the verdict
 // has the usual properties, all Unknown.
 func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
+	v, _ := check(ctx, p, h)
+	return v
+}
+
+// CheckWithCoverage returns the results of [Check] and [CoverageOf], in less time than those two take.
+func CheckWithCoverage(ctx context.Context, p history.Params, h history.Events) (verdict.Verdict, Coverage) {
+	v, t := check(ctx, p, h)
+	if t == nil {
+		return v, CoverageOf(p, h)
+	}
+	return v, coverageOf(p, t.Index)
+}
+
+// check is Check. It also returns the timeline, which is nil if the input is invalid.
+func check(ctx context.Context, p history.Params, h history.Events) (verdict.Verdict, *timeline.Timeline) {
 	properties, rules := rulesFor(&p, h)
 	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken, Properties: properties}
 	t, err := load(p, h)
@@ -43,7 +58,7 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 	default:
 		conclude(ctx, &v, t, rules)
 	}
-	return v
+	return v, t
 }
 
 // rulesFor returns the properties of a lock, without their results, and the rules that check them.

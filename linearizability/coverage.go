@@ -2,6 +2,7 @@ package linearizability
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -74,7 +75,11 @@ type Coverage struct {
 func CoverageOf(p history.Params, h history.Events) Coverage {
 	p.InferKind()
 	x, _ := index.New(&p, h) // Check reports the error, and the partial index is enough here
+	return coverageOf(p, x)
+}
 
+func coverageOf(p history.Params, x *index.Index) Coverage {
+	h := x.Events
 	// n counts the events by operation and phase.
 	var n [history.OpSkip + 1][history.Info + 1]int
 	for i := range h {
@@ -125,28 +130,32 @@ func (v *Coverage) addFaults(e fault.Effect, n int) {
 // addWaits counts the contended acquires of a lock, and records the latencies of its successful
 // acquires.
 func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
-	contended := map[*index.Call]bool{}
-	// Visit each acquire k, in the order in which they began. The slices "holds" and "acquires" stand
-	// for the holds and the other acquires that are in progress when k begins. Each element is the
-	// position in the history of the event that ends the hold or acquire, or -1 if it never ends.
-	var holds, acquires []int
-	later := l.Holds // the holds that have not begun yet
-	for _, k := range l.Acquires {
-		for ; len(later) > 0 && later[0].Began < k.Began; later = later[1:] {
-			holds = append(holds, later[0].Ended)
+	// These sets have positions in the history instead of times, because events may be simultaneous.
+	var holds, acquires index.IntervalSet
+	add := func(set *index.IntervalSet, began, ended int) {
+		if ended < 0 {
+			ended = math.MaxInt
 		}
-		over := func(ended int) bool { return ended >= 0 && ended < k.Began }
-		holds = slices.DeleteFunc(holds, over)
-		acquires = slices.DeleteFunc(acquires, over)
-		if len(holds) >= max(1, p.Promises.Holders) {
+		set.Add(time.Duration(began+1), time.Duration(ended))
+	}
+	for _, h := range l.Holds {
+		add(&holds, h.Began, h.Ended)
+	}
+	for _, k := range l.Acquires {
+		add(&acquires, k.Began, k.Ended)
+	}
+	// inProgress counts the holds, or the other acquires, that are in progress when k begins.
+	inProgress := func(set *index.IntervalSet, k *index.Call) int {
+		return set.Overlapping(time.Duration(k.Began), time.Duration(k.Began))
+	}
+	for _, k := range l.Acquires {
+		if inProgress(&holds, k) >= max(1, p.Promises.Holders) {
 			v.Contended++
 		}
-		contended[k] = len(holds)+len(acquires) > 0
-		acquires = append(acquires, k.Ended)
 	}
 	for _, g := range l.Grants {
 		wait := g.Acquire.To - g.Acquire.From
-		if contended[g.Acquire] {
+		if inProgress(&holds, g.Acquire)+inProgress(&acquires, g.Acquire) > 0 {
 			v.ContendedWait = append(v.ContendedWait, wait)
 			continue
 		}

@@ -84,7 +84,7 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		}
 		strict := t.Strictly(ctx)
 		for _, s := range firstOfEachKind(rule.Apply(strict)) {
-			s = tolerate(ctx, t, rule, s)
+			s = tolerate(ctx, t, rule, strict, s)
 			if s.Violates() && rule.Promise == "" {
 				s.Declare = missingDeclaration(ctx, t, rule, s)
 			}
@@ -195,15 +195,19 @@ func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 }
 
 // tolerate returns the symptom s, adjusted for stalls of the host and the server. It returns s
-// unchanged if s is a limitation, or is already undecided.
-func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
+// unchanged if s is a limitation, or is already undecided. strict is the pass that has found s.
+func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, strict *timeline.Pass, s verdict.Symptom) verdict.Symptom {
 	if s.Grade == verdict.GradeLimitation || s.Undecided {
 		return s
 	}
 	// Apply the rule again, and this time allow for the recorded stalls, in which even a correct lock
 	// could do nothing. If the symptom disappears, a stall may have caused it.
-	tolerant := t.Tolerantly(ctx)
-	remaining := applyFor(s, rule, tolerant)
+	tolerant := strict
+	if t.HasStalls() {
+		tolerant = t.Tolerantly(ctx)
+		rule.Apply(tolerant)
+	}
+	remaining := symptomsLike(s, tolerant.Symptoms)
 	switch {
 	case len(remaining) == 0:
 		// The rule may itself doubt that the stall was long enough. Prefer a symptom with that doubt.
@@ -231,9 +235,9 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 	return s
 }
 
-// applyFor is like Rule.Apply, but returns only the symptoms that are like s.
-func applyFor(s verdict.Symptom, rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
-	return slices.DeleteFunc(slices.Clone(rule.Apply(p)), func(o verdict.Symptom) bool { return !alike(o, s) })
+// symptomsLike returns a copy of the symptoms that are like s.
+func symptomsLike(s verdict.Symptom, all []verdict.Symptom) []verdict.Symptom {
+	return slices.DeleteFunc(slices.Clone(all), func(o verdict.Symptom) bool { return !alike(o, s) })
 }
 
 // mostCertain returns the symptom to report, given the symptoms of one kind that the recorded
@@ -252,7 +256,7 @@ func mostCertain(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, 
 	var supposed []index.Span
 	for s := symptoms[0]; ; {
 		supposed = append(supposed, index.Span{From: s.At - t.Period, To: s.At})
-		remaining := slices.DeleteFunc(applyFor(s, rule, t.Tolerantly(ctx, supposed...)), func(o verdict.Symptom) bool {
+		remaining := slices.DeleteFunc(symptomsLike(s, rule.Apply(t.Tolerantly(ctx, supposed...))), func(o verdict.Symptom) bool {
 			// Some rules cannot tell what a stall would change. They report their symptom even if a stall
 			// is supposed, and set Timing themselves. Treat such a symptom as explained, unless it comes
 			// more than t.Period after s.
@@ -297,6 +301,7 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	}
 	for _, c := range candidates {
 		p := t.Strictly(ctx)
+		p.KindsOnly = true
 		// Add the candidate to what the lock has declared.
 		p.Contract.Lease = cmp.Or(c.Lease, t.Contract.Lease)
 		p.Contract.SharedByThreads = c.SharedByThreads || t.Contract.SharedByThreads
@@ -424,17 +429,13 @@ func rank(s verdict.Symptom) int {
 	// The result is the sum of two numbers. The first is 0 for a violation, 3 if the symptom is
 	// undecided, 6 for a warning and 12 for a limitation. The second depends on the kind of symptom.
 	// It is only -1, 0 or 1, so it orders the symptoms within each of these four groups.
-	rank := map[verdict.SymptomKind]int{
-		// A breach of mutual exclusion is the gravest symptom.
-		verdict.TwoHolders: -1,
-		verdict.LateWork:   -1,
-		// The remaining kinds tend to accompany another symptom that says more about the cause.
-		verdict.Unexpected:          1,
-		verdict.RequestsContinue:    1,
-		verdict.ToldLate:            1,
-		verdict.TaskLost:            1,
-		verdict.LockLinearizability: 1,
-	}[s.Kind]
+	rank := 0
+	switch s.Kind {
+	case verdict.TwoHolders, verdict.LateWork:
+		rank = -1 // a breach of mutual exclusion is the gravest symptom
+	case verdict.Unexpected, verdict.RequestsContinue, verdict.ToldLate, verdict.TaskLost, verdict.LockLinearizability:
+		rank = 1 // these tend to accompany another symptom that says more about the cause
+	}
 	if s.Undecided {
 		return rank + 3
 	}

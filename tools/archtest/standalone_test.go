@@ -3,6 +3,7 @@ package archtest
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -11,16 +12,17 @@ import (
 var standalone = []string{"fault", "history", "sim", "linearizability"}
 
 // checkStandalone reports the imports from the harness, which is all of internal/, in a standalone
-// tree. There are three exceptions. internal/humanize only formats numbers and text, and
-// internal/textfile only decodes them. internal/oracle is data that the checker shares with the
-// harness, and must not be public.
+// tree. There are four exceptions. internal/humanize only formats numbers and text, internal/textfile
+// only decodes them, and internal/intervals only searches lists. internal/oracle is data that the checker
+// shares with the harness, and must not be public.
 func checkStandalone(s *source) (found []string) {
 	if !s.inDirs(standalone...) || s.isTest() {
 		return nil
 	}
+	exceptions := []string{"internal/humanize", "internal/textfile", "internal/intervals", "internal/oracle"}
 	for _, spec := range s.tree.Imports {
 		dir, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module+"/")
-		if ours && within(dir, "internal") && dir != "internal/humanize" && dir != "internal/textfile" && dir != "internal/oracle" {
+		if ours && within(dir, "internal") && !slices.Contains(exceptions, dir) {
 			found = append(found, s.at(spec, "%s must import nothing of the harness, such as %s", s.dir(), dir))
 		}
 	}

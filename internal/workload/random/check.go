@@ -28,8 +28,7 @@ const APIContract = "api-contract"
 
 // check sets the fields Verdict and Coverage of r, which is a run of the given subject.
 func check(ctx context.Context, subject subjects.Subject, r *executor.Result) {
-	r.Verdict = linearizability.Check(ctx, r.Params, r.History)
-	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
+	r.Verdict, r.Coverage = linearizability.CheckWithCoverage(ctx, r.Params, r.History)
 	if r.Interrupted && r.Verdict.Verdict == verdict.OK {
 		r.Verdict.Verdict = verdict.Unknown // the part that was not run might have failed
 	}

@@ -20,12 +20,11 @@ type builder struct {
 	params *history.Params
 	// processes has the processes seen so far, by history.Event.Process.
 	processes map[int]*process
-	// open has, for each client, the calls that are in progress.
-	open map[int][]*Call
+	open      openCalls
 	// activeGrants has, for each client, the grants that have not ended by a release, a loss
 	// signal or a crash. An expired grant stays active, because its holder still awaits a loss
 	// signal.
-	activeGrants map[int][]*Grant
+	activeGrants map[int]map[*Grant]bool
 	// ongoing[OpStall] is true while a stall of the server lasts, and ongoing[OpDrain] during a
 	// drain.
 	ongoing map[history.Op]bool
@@ -64,8 +63,8 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 		Index:        x,
 		params:       p,
 		processes:    map[int]*process{},
-		open:         map[int][]*Call{},
-		activeGrants: map[int][]*Grant{},
+		open:         newOpenCalls(),
+		activeGrants: map[int]map[*Grant]bool{},
 		ongoing:      map[history.Op]bool{},
 	}
 	for i := range h {
@@ -129,7 +128,11 @@ func (b *builder) add(i int, e *history.Event) error {
 		// A give-up says that the caller has abandoned its acquire. Cancel the open calls of that
 		// process on the lock. The calls that only probes make, such as a reentry, have no process
 		// number to compare, so cancel all of those that the client has open on the lock.
-		b.cancel(i, e, func(k *Call) bool { return k.Lock == e.Lock && (k.process == e.Process || k.Op.OfProbe()) })
+		for _, k := range slices.Concat(b.open.byProcess[e.Process], b.open.ofProbe[e.Client]) {
+			if k.Lock == e.Lock {
+				b.cancel(i, e, k)
+			}
+		}
 	default:
 		return b.update(i, e, g)
 	}
@@ -146,14 +149,18 @@ func (b *builder) addOfProbe(i int, e *history.Event) error {
 	case e.Op == history.OpStall, e.Op == history.OpDrain:
 		return b.alternate(e)
 	case e.Op == history.OpCancel:
-		b.cancel(i, e, func(k *Call) bool { return k.Grant == e.Grant })
+		b.cancel(i, e, b.open.byGrant[e.Grant]...)
 	case callNames[e.Op] == "": // not a call, but a fault, a request or the like
 	case e.Phase == history.Invoke:
 		b.begin(i, e)
 	default:
 		// The calls that only probes make have no process number. So find the call to which this result
 		// belongs by its operation and lock.
-		b.endCalls(i, e, func(k *Call) bool { return k.Op == e.Op && k.Lock == e.Lock })
+		for _, k := range slices.Clone(b.open.ofProbe[e.Client]) {
+			if k.Op == e.Op && k.Lock == e.Lock {
+				b.endCall(i, e, k)
+			}
+		}
 	}
 	return nil
 }
@@ -218,15 +225,6 @@ func (b *builder) lock(name string) *Lock {
 	return b.ByName[name]
 }
 
-// isOf reports whether the event e belongs to the open call k. A call on a grant is identified by
-// its operation and grant, and any other call by its operation, process and lock.
-func isOf(e *history.Event, k *Call) bool {
-	if k.Grant != 0 {
-		return k.Op == e.Op && k.Grant == e.Grant
-	}
-	return k.Op == e.Op && k.process == e.Process && k.Lock == e.Lock
-}
-
 func acquiresOrReleases(op history.Op) bool {
 	return op == history.OpAcquire || op == history.OpRelease
 }
@@ -235,14 +233,16 @@ func acquiresOrReleases(op history.Op) bool {
 func (b *builder) invoke(i int, e *history.Event, g *Grant) error {
 	// The same call must not be open twice, and a process must not acquire and release one lock at
 	// the same time.
-	for _, k := range b.open[e.Client] {
+	open := b.open.find(e)
+	for _, k := range b.open.byProcess[e.Process] {
 		opposite := k.Op != e.Op && acquiresOrReleases(k.Op) && acquiresOrReleases(e.Op)
-		conflicts := opposite && k.process == e.Process && k.Lock == e.Lock
-		if conflicts || isOf(e, k) {
-			return fmt.Errorf("process %d already has an open %v, since event %d", k.process, k.Op, k.Began)
+		if opposite && k.Lock == e.Lock && (open == nil || k.Began < open.Began) {
+			open = k
 		}
 	}
 	switch {
+	case open != nil:
+		return fmt.Errorf("process %d already has an open %v, since event %d", open.process, open.Op, open.Began)
 	case e.Op == history.OpAcquire && b.processes[e.Process].retired:
 		return fmt.Errorf("process %d ended with an info; the client must continue as a new process", e.Process)
 	case e.Op == history.OpRelease && g.Release != &noCall:
@@ -284,7 +284,7 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 		process:     e.Process,
 	}
 	// A call that begins while its client is being closed is canceled from the start.
-	if slices.ContainsFunc(b.open[e.Client], func(o *Call) bool { return o.Op == history.OpClose }) {
+	if b.open.closing[e.Client] > 0 {
 		k.Canceled = k.From
 	}
 	// An acquire with a closed client must not wait, so it counts as given up at its invoke. A client
@@ -298,27 +298,19 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 		g.Calls = append(g.Calls, k)
 	}
 	b.Calls = append(b.Calls, k)
-	b.open[e.Client] = append(b.open[e.Client], k)
+	b.open.add(k)
 	return k
 }
 
-// endCalls ends each open call k of e's client for which matches(k) is true. e is either
-// the result of those calls or a crash, which leaves them without a result. The method returns the
-// last call that it ended, or nil if there was none.
-func (b *builder) endCalls(i int, e *history.Event, matches func(*Call) bool) (last *Call) {
-	for _, k := range b.open[e.Client] {
-		if matches(k) {
-			k.To = e.Time()
-			k.Ended = i
-			last = k
-			if e.Op == k.Op {
-				k.Result = e
-			}
-			b.addAttempt(k)
-		}
+// endCall ends the open call k. e is either its result or a crash, which leaves it without a result.
+func (b *builder) endCall(i int, e *history.Event, k *Call) {
+	k.To = e.Time()
+	k.Ended = i
+	if e.Op == k.Op {
+		k.Result = e
 	}
-	b.open[e.Client] = slices.DeleteFunc(b.open[e.Client], matches)
-	return last
+	b.addAttempt(k)
+	b.open.remove(k)
 }
 
 // addAttempt adds k to Lock.Attempts in two cases: k is an acquire that gave no grant, or the
@@ -332,13 +324,9 @@ func (b *builder) addAttempt(k *Call) {
 	}
 }
 
-// cancel marks each open call k of e's client as canceled, if matches(k) is true. e is a give-up, a
-// cancellation or the invoke of a close.
-func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
-	for _, k := range b.open[e.Client] {
-		if !matches(k) {
-			continue
-		}
+// cancel marks open calls as canceled. e is a give-up, a cancellation or the invoke of a close.
+func (b *builder) cancel(i int, e *history.Event, calls ...*Call) {
+	for _, k := range calls {
 		k.Canceled = min(k.Canceled, e.Time())
 		// Record e as the event that tells an acquire to stop waiting. It replaces an event that is
 		// recorded already, unless that is an OpGiveUp, which says best when and why the caller gave
@@ -352,11 +340,14 @@ func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
 // complete handles an event that is the result of a call. It ends the call, and records what the
 // result means for the process or the grant.
 func (b *builder) complete(i int, e *history.Event, g *Grant) error {
-	k := b.endCalls(i, e, func(k *Call) bool { return isOf(e, k) })
+	k := b.open.find(e)
+	if k != nil {
+		b.endCall(i, e, k)
+	}
 	switch {
 	case k == nil:
-		for _, other := range b.open[e.Client] {
-			if other.Op == e.Op && other.process == e.Process && other.Lock != e.Lock {
+		for _, other := range b.open.byProcess[e.Process] {
+			if other.Op == e.Op && other.Lock != e.Lock {
 				return fmt.Errorf("process %d has no open %v of lock %+q, but one of %+q", e.Process, e.Op, e.Lock, other.Lock)
 			}
 		}
@@ -483,7 +474,10 @@ func (b *builder) beginHold(i int, e *history.Event, g *Grant) *Hold {
 	}
 	g.Holds = append(g.Holds, h)
 	g.Lock.Holds = append(g.Lock.Holds, h)
-	b.activeGrants[g.Client] = append(b.activeGrants[g.Client], g)
+	if b.activeGrants[g.Client] == nil {
+		b.activeGrants[g.Client] = map[*Grant]bool{}
+	}
+	b.activeGrants[g.Client][g] = true
 	return h
 }
 
@@ -499,15 +493,17 @@ func (b *builder) endHold(i int, e *history.Event, g *Grant) {
 	// After an expiry, the holder must still get a loss signal, unless its client crashes or is
 	// closed first. Keep g active, so that such a crash or close is recorded in g.
 	if e.Op != history.OpExpire {
-		b.activeGrants[g.Client] = slices.DeleteFunc(b.activeGrants[g.Client], func(o *Grant) bool { return o == g })
+		delete(b.activeGrants[g.Client], g)
 	}
 }
 
 // crash handles the crash of a client, which ends all of the client's calls, holds and processes.
 func (b *builder) crash(i int, e *history.Event) {
 	b.crashes[e.Client] = append(b.crashes[e.Client], i)
-	b.endCalls(i, e, func(*Call) bool { return true })
-	for _, g := range slices.Clone(b.activeGrants[e.Client]) {
+	for _, k := range b.open.ofClient(e.Client) {
+		b.endCall(i, e, k)
+	}
+	for g := range b.activeGrants[e.Client] { // grants do not affect each other, so any order will do
 		g.Crash = e.Time()
 		b.endHold(i, e, g)
 	}
@@ -517,8 +513,8 @@ func (b *builder) crash(i int, e *history.Event) {
 // Closed in the client's expired grants, because a closed client need not signal their loss.
 func (b *builder) close(i int, e *history.Event) {
 	b.closes[e.Client] = append(b.closes[e.Client], i)
-	b.cancel(i, e, func(*Call) bool { return true })
-	for _, g := range b.activeGrants[e.Client] {
+	b.cancel(i, e, b.open.ofClient(e.Client)...)
+	for g := range b.activeGrants[e.Client] {
 		if g.Expire != Never {
 			g.Closed = min(g.Closed, e.Time())
 		}

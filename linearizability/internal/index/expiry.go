@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/intervals"
 )
 
 // deriveExpiries computes the Bounds of every grant. A grant may end without being released in
@@ -141,11 +142,12 @@ func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
 // time, and returns when that acquire returned. If none returned before the time "limit", the
 // result is max(from, limit).
 func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) time.Duration {
-	for _, g := range l.Grants[l.GrantsBefore(from):] {
+	own := l.grantsOf(client)
+	for _, g := range own[sort.Search(len(own), func(i int) bool { return own[i].Acquire.To >= from }):] {
 		if g.Acquire.To >= limit {
 			break
 		}
-		if g.Client == client && g.Sent >= from {
+		if g.Sent >= from {
 			return g.Acquire.To
 		}
 	}
@@ -221,6 +223,8 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		orderGrants(own, p)
+		slices.SortFunc(unknown[client], func(a, b *Call) int { return cmp.Compare(a.From, b.From) })
+		inDoubt := intervals.New(unknown[client], func(t *Call) (from, to time.Duration) { return t.From, t.settled })
 		// older has the grants that the loop has passed, and that may be one lease with its current
 		// grant.
 		var older []*Grant
@@ -247,12 +251,12 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 
 			// Record whether the client's other calls may have ended g. Skip the calls that had settled
 			// before the lease was last extended, because the extension shows that they did not end it.
-			x.applyOwnCalls(g, g.Extended, older, unknown[client])
+			x.applyOwnCalls(g, g.Extended, older, inDoubt)
 			if g.Retaken <= x.confirmedAt(g) {
 				// A retake may have come before the extension, which then proves less. For example, a late
 				// release of an older grant ends g, a retake gets the lock back, and a renewal of g
 				// succeeds. So consider all calls from the acquire of g onward.
-				x.applyOwnCalls(g, g.Sent, older, unknown[client])
+				x.applyOwnCalls(g, g.Sent, older, inDoubt)
 				g.Kept = min(g.Kept, g.Sent+OrForever(p.ShortestLease), l.NextTamper(g.Sent))
 			}
 			g.Kept = min(g.Kept, g.Expiry)
@@ -374,7 +378,7 @@ func (x *Index) releasedBefore(older, g *Grant) bool {
 // applyOwnCalls records that other calls of the same client may have ended g early. These calls are
 // the releases of the grants in "older", and the acquires in doubt in "unknown". A call counts only
 // if it may take effect between the time "since" and x.lastResponse(g).
-func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unknown []*Call) {
+func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unknown intervals.Index[*Call]) {
 	last := x.lastResponse(g)
 	// The release of an older grant may end g, because both grants may be one lease.
 	for _, o := range older {
@@ -385,15 +389,14 @@ func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unk
 	// An acquire in doubt may end g too. For example, c0 holds g, acquires again, and gets no reply.
 	// The request may have retaken the lease. The library may then release that lease in the
 	// background, to clean up after the failed acquire.
-	for _, t := range unknown {
-		if t.settled >= since && t.From <= last {
-			g.mayBeRetaken(max(t.From, g.Sent), ExemptUnknownOutcome)
-			g.Kept = min(g.Kept, t.From)
-			// If t began before g was granted, t may have taken the lease first, so that g is the
-			// retake.
-			g.Reacquired = g.Reacquired || t.From <= g.Acquire.To
-			g.MayEndEarly = true
-		}
+	for t := range unknown.During(since, last) {
+		g.mayBeRetaken(max(t.From, g.Sent), ExemptUnknownOutcome)
+		g.Kept = min(g.Kept, t.From)
+		// If t began before g was granted, t may have taken the lease first, so that g is the
+		// retake.
+		g.Reacquired = g.Reacquired || t.From <= g.Acquire.To
+		g.MayEndEarly = true
+		break // the calls are in the order of their start, and a later one can add nothing
 	}
 }
 

@@ -140,8 +140,13 @@ func (g *Grant) HandsOffTo(next *Grant) bool {
 }
 
 // CallsOf returns the calls on g that have one of the given operations.
-func (g *Grant) CallsOf(ops ...history.Op) []*Call {
-	return slices.DeleteFunc(slices.Clone(g.Calls), func(k *Call) bool { return !slices.Contains(ops, k.Op) })
+func (g *Grant) CallsOf(ops ...history.Op) (calls []*Call) {
+	for _, k := range g.Calls {
+		if slices.Contains(ops, k.Op) {
+			calls = append(calls, k)
+		}
+	}
+	return calls
 }
 
 // LastSuccess returns the last call on g that has the operation op and had succeeded by the given

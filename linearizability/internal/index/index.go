@@ -92,6 +92,19 @@ type Lock struct {
 	Edited []time.Duration
 	// Damaged has, for each element of Tampered, the interval in which that change may affect calls.
 	Damaged []Span
+
+	byClient map[int][]*Grant // see grantsOf
+}
+
+// grantsOf returns the elements of l.Grants that are of one client. l.Grants must be complete.
+func (l *Lock) grantsOf(client int) []*Grant {
+	if l.byClient == nil {
+		l.byClient = map[int][]*Grant{}
+		for _, g := range l.Grants {
+			l.byClient[g.Client] = append(l.byClient[g.Client], g)
+		}
+	}
+	return l.byClient[client]
 }
 
 // CrashAfter is given the position of an event, and returns the position of the next crash of that
@@ -107,8 +120,11 @@ func (x *Index) CrashAfter(at int) int {
 // RestartedBetween reports whether a client crashed or was closed strictly between two events. The
 // arguments "from" and "to" are the positions of those events.
 func (x *Index) RestartedBetween(client, from, to int) bool {
-	between := func(at int) bool { return from < at && at < to }
-	return slices.ContainsFunc(x.crashes[client], between) || slices.ContainsFunc(x.closes[client], between)
+	between := func(events []int) bool {
+		k, _ := slices.BinarySearch(events, from+1)
+		return k < len(events) && events[k] < to
+	}
+	return between(x.crashes[client]) || between(x.closes[client])
 }
 
 // TimeOrEnd returns the time of an event, or the end of the recording if event is -1.

@@ -18,6 +18,9 @@ type Span struct{ From, To time.Duration }
 // ends.
 func (s Span) Overlaps(from, to time.Duration) bool { return s.From <= to && from <= s.To }
 
+// Ends returns the start and the end of s, as intervals.New needs them.
+func (s Span) Ends() (from, to time.Duration) { return s.From, s.To }
+
 // Text returns the length of s for a message.
 func (s Span) Text() string { return Text(s.To - s.From) }
 

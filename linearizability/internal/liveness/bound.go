@@ -163,11 +163,8 @@ func idlePermit(p *timeline.Pass, l *index.Lock, bound time.Duration) (late inde
 	holding := 0
 	idle := false
 	since := time.Duration(0)
-	for i := range p.Index.Events {
+	for _, i := range eventsOrCrashes(p, l.Name) {
 		e := &p.Index.Events[i]
-		if e.Lock != l.Name && e.Op != history.OpCrash {
-			continue
-		}
 		if !idle {
 			since = e.Time()
 		} else if late, ok := beyondBound(p, index.Span{From: since, To: e.Time()}, bound); ok {
@@ -183,6 +180,24 @@ func idlePermit(p *timeline.Pass, l *index.Lock, bound time.Duration) (late inde
 	}
 	late, ok = beyondBound(p, index.Span{From: since, To: p.End}, bound)
 	return late, ok && idle
+}
+
+// eventsOrCrashes returns the positions of the events of a lock and of all crashes, in ascending order.
+func eventsOrCrashes(p *timeline.Pass, lock string) []int {
+	type key struct{}
+	const crashes = "" // no lock has this name
+	byLock := timeline.Remember(p.Facts, key{}, func() map[string][]int {
+		all := map[string][]int{}
+		for i := range p.Index.Events {
+			if e := &p.Index.Events[i]; e.Op == history.OpCrash {
+				all[crashes] = append(all[crashes], i)
+			} else if e.Lock != "" {
+				all[e.Lock] = append(all[e.Lock], i)
+			}
+		}
+		return all
+	})
+	return index.SortedUnique(slices.Concat(byLock[lock], byLock[crashes]))
 }
 
 // withoutHolder returns for how long a permit may have been in use around the event e, although the

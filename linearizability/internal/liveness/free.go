@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -25,17 +26,45 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 // holdersAt returns how many holds of a lock may block other clients at the given time. The result
 // "since" is as for freeSince.
 func holdersAt(p *timeline.Pass, lock string, at time.Duration) (holders int, since time.Duration) {
-	for _, h := range p.HoldsOf(lock) {
-		if h.From >= at {
-			break
-		}
-		if end := mayBlockUntil(p, h, at); end > at {
+	b := blockersOf(p, lock)
+	if n, _ := slices.BinarySearch(b.ends, at); n > 0 {
+		since = b.ends[n-1]
+	}
+	for h := range b.During(at, at) {
+		switch end := mayBlockUntil(p, h, at); {
+		case h.From >= at:
+		case end > at:
 			holders++
-		} else {
+		default:
 			since = max(since, end)
 		}
 	}
 	return holders, since
+}
+
+// blockers has the holds of a lock, for a search by the time in which they may block other clients. For a hold
+// with a reentry, that time depends on when one asks, so every search finds it.
+type blockers struct {
+	intervals.Index[*index.Hold]
+	// ends has the times at which the other holds stop blocking, in ascending order.
+	ends []time.Duration
+}
+
+func blockersOf(p *timeline.Pass, lock string) *blockers {
+	type key struct{ lock string }
+	return timeline.Remember(p.Memo, key{lock}, func() *blockers {
+		b := new(blockers)
+		b.Index = intervals.New(p.HoldsOf(lock), func(h *index.Hold) (from, to time.Duration) {
+			if h.Grant.LastSuccess(history.OpReenter, index.Never) != nil {
+				return 0, index.Never
+			}
+			to = mayBlockUntil(p, h, index.Never)
+			b.ends = append(b.ends, to)
+			return h.From, to
+		})
+		slices.Sort(b.ends)
+		return b
+	})
 }
 
 // mayBlockUntil returns the time until which h may rightly keep other clients waiting. Normally
@@ -99,7 +128,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 
 	// A recent hold that was not definitely released may have left its lease in the store, unless
 	// another client has taken the lock over since.
-	for _, h := range p.HoldsOf(lock) {
+	for h := range blockersOf(p, lock).During(expired, at) {
 		if end := mayBlockUntil(p, h, at); end < expired || end > at || p.Takeover(h, h.From, at) != nil {
 			continue
 		}
@@ -118,7 +147,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 
 	// A recent call that failed or was canceled may have left a lease behind. Ignore a repeated
 	// release, which the loop above has judged already. It may fail just because the lease is gone.
-	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
+	inDoubt := p.CallsByTime().Any(expired, at, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, clearedAt[k.Client])
 		return unknown && recent && k.Op != history.OpRepeat && closeOf(p, k) == nil
@@ -131,10 +160,10 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	}
 
 	// A recent fault may have left a lease behind even if no call failed.
-	for _, f := range p.Faults {
+	for f := range p.FaultsByTime.During(expired-p.LongestRecovery(), at) {
 		switch {
-		case f.From > at || recoveredAt(p, f) <= max(expired, clearedAt[f.Target]):
-			continue // f has not begun yet, or is too old to matter
+		case recoveredAt(p, f) <= max(expired, clearedAt[f.Target]):
+			continue // f is too old to matter
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
 		case inDoubt || f.Impact() != fault.Delays || f.To-f.From >= p.RequestTimeout:
@@ -168,7 +197,7 @@ func leavesNothing(p *timeline.Pass, h *index.Hold, release *index.Call) bool {
 	if h.Mode == history.Shared || p.Permits() > 1 || release.Op != history.OpRelease {
 		return false
 	}
-	for _, f := range p.Faults {
+	for f := range p.FaultsByTime.During(h.Acquire.From, release.From) {
 		// f must have healed by the time healedBy. Normally that is the start of the acquire, because a
 		// delayed or duplicated request may arrive after f has healed, and take the lock again. A fault
 		// that only loses messages or delays replies cannot do that, so it may last until the release.
@@ -176,13 +205,13 @@ func leavesNothing(p *timeline.Pass, h *index.Hold, release *index.Call) bool {
 		if f.Effect == fault.DelayReply || f.Impact() == fault.Cuts && f.Effect != fault.DuplicateRequest {
 			healedBy = release.From
 		}
-		if f.Hits(h.Client) && f.From <= release.From && f.To > healedBy {
+		if f.Hits(h.Client) && f.To > healedBy {
 			return false
 		}
 	}
 	// The library may still be working on a call that was canceled. And a call that failed after the
 	// acquire began may have left something that the grant does not rule out, such as a place in a queue.
-	return !slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
+	return !p.CallsByTime().Any(h.Acquire.From-p.Expiry, release.From, func(k *index.Call) bool {
 		canceled := k.Canceled < release.From && k.To > h.Acquire.From-p.Expiry
 		failed := k.Failed() && k.To > h.Acquire.From && k.From < release.From
 		return k.Client == h.Client && k.Lock == h.Lock && (canceled || failed)
@@ -222,7 +251,7 @@ func closeOf(p *timeline.Pass, release *index.Call) *index.Call {
 	if release.Op != history.OpRelease {
 		return nil
 	}
-	for _, k := range p.Calls {
+	for k := range p.CallsByTime().During(release.From, release.From) {
 		includes := k.Op == history.OpClose && k.Client == release.Client && k.Began < release.Began && release.Began < k.Ended
 		if !includes || !k.Succeeded() || disturbed(p, k) {
 			continue

@@ -177,7 +177,7 @@ func passedAt(p *timeline.Pass, d *demand, bound time.Duration) (times []time.Du
 		limit = min(limit, bound)
 	}
 	previous := d.From // the start of d, or of the previous hold if that is later
-	for _, h := range p.HoldsOf(d.last.Lock) {
+	for h := range p.HoldsByAcquire(d.last.Lock).During(d.From, d.To) {
 		at := h.Acquire.From
 		if bound > 0 {
 			at = h.From
@@ -247,10 +247,8 @@ func workResumes(p *timeline.Pass) {
 	// After a fault, only the time since the end of that fault counts.
 	checkIdle := func(next time.Duration) {
 		for _, at := range p.TimesToCheck(index.Span{From: last, To: next}) {
-			for _, f := range p.Faults {
-				if f.From <= at {
-					last = max(last, min(f.To, at))
-				}
+			for f := range p.FaultsByTime.During(last, at) {
+				last = max(last, min(f.To, at))
 			}
 			if p.Exceeds(last, at, limits.WorkLimit(*p.Profile, p.TTL)) {
 				idle := humanize.Duration(at - last)
@@ -378,12 +376,12 @@ func quietBefore(p *timeline.Pass, try *index.Call) bool {
 // asking for the lock at some time in [from, try.To]. A competing try does not count if it had been
 // refused before the given try began, because it then has neither the lock nor a place in a queue.
 func hasCompetitor(p *timeline.Pass, try *index.Call, from time.Duration) bool {
-	return slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
+	return p.CallsByTime().Any(from, try.To, func(k *index.Call) bool {
 		// In a random run, several threads of one client may compete with each other.
 		other := k.Client != try.Client || k != try && !p.IsProbe()
 		ofRival := k.Op == history.OpAcquire && k.Lock == try.Lock && other
 		over := k.Try && k.Refused() && k.To <= try.From
-		return ofRival && !over && k.Overlaps(from, try.To)
+		return ofRival && !over
 	})
 }
 
@@ -404,14 +402,15 @@ func waiterWakes(p *timeline.Pass) {
 		}
 		// Find the first blocking acquire that waited throughout the try. It counts only if another
 		// client made it.
-		i := slices.IndexFunc(p.Calls, func(k *index.Call) bool {
+		calls := slices.Collect(p.CallsByTime().During(try.From, try.To))
+		i := slices.IndexFunc(calls, func(k *index.Call) bool {
 			throughout := k.From < try.From && min(k.To, k.Canceled) >= try.To
 			return throughout && k.Waits() && k.Lock == try.Lock
 		})
-		if i < 0 || p.Calls[i].Client == try.Client {
+		if i < 0 || calls[i].Client == try.Client {
 			continue
 		}
-		waiter := p.Calls[i]
+		waiter := calls[i]
 		released, since := releasedSince(p, try.Lock, try.From)
 		since = max(since, waiter.From)
 		if released != cleanly || !p.Exceeds(since, try.From, p.WakeUp) {

@@ -5,10 +5,12 @@ package liveness
 
 import (
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -156,9 +158,11 @@ func disturbed(p *timeline.Pass, k *index.Call) bool {
 // much later pick another that it has not used since the fault.
 func mayMeetBrokenConnection(p *timeline.Pass, k *index.Call) bool {
 	answered := k.Result.Phase != history.Info || timeline.ReadError(k.Result.Detail) == timeline.ServerError
-	return !answered && slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		breaks := f.Impact() == fault.Cuts || f.Target == fault.Store
-		return breaks && f.Hits(k.Client) && f.From < k.To
+	type key struct{ client int }
+	return !answered && k.To > timeline.Remember(p.Facts, key{k.Client}, func() time.Duration {
+		return timeline.FirstFault(p.FaultsHitting(k.Client), func(f timeline.Fault) bool {
+			return f.Impact() == fault.Cuts || f.Target == fault.Store
+		})
 	})
 }
 
@@ -347,12 +351,35 @@ func requestsEnd(p *timeline.Pass) {
 // lock, all of them have returned, and it has given up every grant. If so, idleSince also returns
 // the time at which the last of those calls returned.
 func idleSince(p *timeline.Pass, client int, lock string, at time.Duration) (since time.Duration, ok bool) {
-	for _, k := range p.Calls {
-		if k.Client == client && k.Lock == lock && k.From <= at {
-			since = max(since, k.To)
-			ok = true
-		}
+	own := usesOfLocks(p)[user{client, lock}]
+	n := sort.Search(len(own), func(i int) bool { return own[i].From > at })
+	if n == 0 {
+		return 0, false
 	}
-	holds := func(h *index.Hold) bool { return h.Client == client && h.From <= at && at <= h.Grant.GivenUp() }
-	return since, ok && since < at && !slices.ContainsFunc(p.HoldsOf(lock), holds)
+	type key struct{ lock string }
+	holds := timeline.Remember(p.Facts, key{lock}, func() intervals.Index[*index.Hold] {
+		return intervals.New(p.HoldsOf(lock), func(h *index.Hold) (from, to time.Duration) { return h.From, h.Grant.GivenUp() })
+	})
+	since = own[n-1].To
+	return since, since < at && !holds.Any(at, at, func(h *index.Hold) bool { return h.Client == client })
+}
+
+// A user is a client of one lock.
+type user struct {
+	client int
+	lock   string
+}
+
+// usesOfLocks returns a span for each call of each user. It lasts until that call and all earlier ones had returned.
+func usesOfLocks(p *timeline.Pass) map[user][]index.Span {
+	type key struct{}
+	return timeline.Remember(p.Facts, key{}, func() map[user][]index.Span {
+		all, returned := map[user][]index.Span{}, map[user]time.Duration{}
+		for _, k := range p.Calls {
+			u := user{k.Client, k.Lock}
+			returned[u] = max(returned[u], k.To)
+			all[u] = append(all[u], index.Span{From: k.From, To: returned[u]})
+		}
+		return all
+	})
 }

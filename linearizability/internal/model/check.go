@@ -46,17 +46,66 @@ const (
 //
 // If Conflict finds no conflict but could not check all holds, it returns ErrTooHard or ctx.Err().
 func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
+	return firstConflict(ctx, holds, func(window []*Hold) answer { return searchWindow(ctx, m, window) })
+}
+
+// An answer is the result of [Conflict] for one window.
+type answer struct {
+	window, conflict []*Hold
+	err              error
+}
+
+func searchWindow(ctx context.Context, m Model, window []*Hold) answer {
+	conflict, err := (&search{ctx: ctx, model: m, left: windowSteps}).conflict(window)
+	return answer{window, conflict, err}
+}
+
+// firstConflict asks about each window of the holds, until one has a conflict.
+func firstConflict(ctx context.Context, holds []*Hold, ask func(window []*Hold) answer) ([]*Hold, error) {
 	var undecided error
 	for _, window := range splitIntoWindows(withoutImpliedReports(holds)) {
-		s := &search{ctx: ctx, model: m, left: windowSteps}
-		conflict, err := s.conflict(window)
-		if conflict != nil {
-			return conflict, nil
+		a := ask(window)
+		if a.conflict != nil {
+			return slices.Clone(a.conflict), nil
 		}
-		undecided = cmp.Or(err, undecided)
+		if undecided = cmp.Or(a.err, undecided); undecided != nil && ctx.Err() != nil {
+			break
+		}
 	}
 	return nil, undecided
 }
+
+// Answers remembers what porcupine has said of each window. The checker applies a rule that has failed again
+// under other assumptions, which leave most windows as they were.
+type Answers map[question][]answer
+
+// A question is the same for equal windows, and seldom for others.
+type question struct {
+	model    Lock
+	from, to time.Duration
+	holds    int
+}
+
+// Conflict is like the function [Conflict], but asks porcupine only about new windows. The result may
+// have holds of an earlier call that equal the given ones, so holds must not change.
+func (known Answers) Conflict(ctx context.Context, m Lock, holds []*Hold) ([]*Hold, error) {
+	return firstConflict(ctx, holds, func(window []*Hold) answer {
+		q := question{m, window[0].position(), window[len(window)-1].position(), len(window)}
+		for _, a := range known[q] {
+			if slices.EqualFunc(a.window, window, func(a, b *Hold) bool { return *a == *b }) {
+				return a
+			}
+		}
+		a := searchWindow(ctx, m, window)
+		if ctx.Err() == nil && len(known[q]) < keptAnswers {
+			known[q] = append(known[q], a)
+		}
+		return a
+	})
+}
+
+// keptAnswers bounds the answers to one question, because many locks may be used at the same times.
+const keptAnswers = 8
 
 // withoutImpliedReports returns the holds without the redundant reports. A report is redundant if
 // its interval contains the interval of another report that names the same client. For example, if
@@ -64,6 +113,9 @@ func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 // and 4s. Dropping such reports saves time, because porcupine may try every subset of the reports
 // that are concurrent.
 func withoutImpliedReports(holds []*Hold) []*Hold {
+	if !slices.ContainsFunc(holds, func(h *Hold) bool { return h.Kind == Reported }) {
+		return holds
+	}
 	reports, kept := partition(holds, Reported)
 	// Sort by end, and for equal ends put the shorter report first. When the loop reaches a report
 	// r, no report visited so far ends later than r. So r contains every visited report that starts
@@ -89,7 +141,8 @@ func withoutImpliedReports(holds []*Hold) []*Hold {
 // free for longer, which cannot make a grant illegal. It could make a report look wrong, so a window
 // keeps the holds that may explain its reports.
 func splitIntoWindows(holds []*Hold) (all [][]*Hold) {
-	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
+	holds = slices.Clone(holds)
+	slices.SortStableFunc(holds, byPosition)
 	chunks := slices.Collect(slices.Chunk(holds, windowSize))
 	// begins[i] is the earliest time at which the state of the lock matters to chunk i or to a later
 	// chunk.
@@ -253,7 +306,7 @@ func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 		turn turn
 		rank int // orders the endpoints that have the same time and turn
 	}
-	var all []endpoint
+	all := make([]endpoint, 0, 2*len(ops))
 	for i := range ops {
 		turn := ops[i].Input.(step).turn
 		// If the turn is "first" or "last", give the call and the return consecutive ranks. The

@@ -59,7 +59,7 @@ func (m Lock) permitsTaken(holders []*Hold) int {
 // instant, ends come before acquires, so that a hold may begin at the instant at which another
 // ends.
 func (m Lock) encode(holds []*Hold) (porcupine.Model, []porcupine.Operation) {
-	var ops []porcupine.Operation
+	ops := make([]porcupine.Operation, 0, 2*len(holds))
 	for _, h := range holds {
 		ops = append(ops, operation(acquires, h, h.Acquire, last), operation(ends, h, h.End, first))
 	}

@@ -16,9 +16,10 @@ import (
 func declaredEnd(p *timeline.Pass, h *index.Hold) time.Duration {
 	// Whatever its lease, a service must check its lock now and then, and stop if another replica has it.
 	ignores := func(o *index.Hold) bool {
-		return o.Client != h.Client && h.From < o.From && p.Running(o.From, h.To, p.Pauses(h.Client)...) > lossNotice(p)
+		return o.Client != h.Client && p.Running(o.From, h.To, p.Pauses(h.Client)...) > lossNotice(p)
 	}
-	if !p.Profile.Work.Job && slices.ContainsFunc(p.AllHolds(), ignores) {
+	later := timeline.HoldsAfter(p.Holds[0], h.From)
+	if !p.Profile.Work.Job && slices.ContainsFunc(later[:len(later)-len(timeline.HoldsAfter(later, h.To))], ignores) {
 		return index.Never
 	}
 	switch p.LeaseKind() {

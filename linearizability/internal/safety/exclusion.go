@@ -12,11 +12,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -50,7 +52,7 @@ func MutualExclusion(p *timeline.Pass) {
 		// replica are not visible.
 		cases := len(holds)
 		excess := 0
-		if !p.HasReplicas() {
+		if !p.HasReplicas() && !p.KindsOnly {
 			cases, excess = p.Contention(ExcusingModel(p), p.Index.Locks[lock], holds)
 		}
 		p.Tally[index.NotExempt] += cases
@@ -117,19 +119,20 @@ func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*ind
 // Holds returns the holds of one lock that must exclude each other, in the order of their start. The
 // second argument is the index of the lock in p.Holds. Besides recorded holds, the result has holds
 // that a downgrade or a reentry implies.
-func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
+func Holds(p *timeline.Pass, lock int) []*index.Hold {
+	holds := make([]*index.Hold, 0, len(p.Holds[lock]))
 	for _, h := range p.Holds[lock] {
 		// Leave out a lease that had already ended when it was granted. Its client never relied on it.
 		if !p.Exempts(h.ExpiredWhenGranted(), index.ExemptMayHaveExpired) {
-			holds = append(holds, splitAtReentry(p, h)...)
+			holds = splitAtReentry(holds, p, h)
 		}
-		implied := *h
-		implied.Token = 0
 		if k := h.Grant.LastSuccess(history.OpDowngrade, index.Never); k != nil && h.EndOp == history.OpRelease {
 			// A downgrade from a write lock to a read lock is recorded as a release and an acquire, but
 			// no writer may get in between. So add a shared hold from the end of h until the downgrade
 			// returned. End it sooner if the lease could have expired by then, which is ShortestLease
 			// after the acquire of h began.
+			implied := *h
+			implied.Token = 0
 			implied.Mode = history.Shared
 			implied.From = h.To
 			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
@@ -137,6 +140,8 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 		} else if k := h.Grant.LastSuccess(history.OpReenter, index.Never); k != nil && endedBefore(h, k) {
 			// The lease had ended, but the reentry succeeded. So the lock claims that the client
 			// was the holder at some instant of the call. Add a hold for that unknown instant.
+			implied := *h
+			implied.Token = 0
 			implied.Acquire = k.Span
 			// From and To are swapped on purpose, because that is how to express an unknown instant. If a
 			// hold ends before it begins, timeline.ForModel lets Porcupine place the hold anywhere in the
@@ -158,17 +163,17 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 }
 
 // splitAtReentry splits h wherever a reentry may have taken a new lease after the old lease had
-// expired, and returns the parts in order.
+// expired, and appends the parts in order.
 //
 // A holder may ask the lock whether its lease is valid, and h.Confirmed is the time of the last
 // yes. A yes normally means that the client has had the lock ever since the grant. But suppose that
 // the lease of c0 expires, and c1 takes and releases the lock. c0 then reenters, which takes a new
 // lease, and asks. The yes is true of the new lease only, and must not make the hold of c1 look
 // like a violation. After the split, the yes applies only to the part of h after the reentry.
-func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
+func splitAtReentry(parts []*index.Hold, p *timeline.Pass, h *index.Hold) []*index.Hold {
 	k := lastRetake(p, h, min(h.Confirmed, h.To-1))
 	if k == nil || k.To <= max(h.From, p.UnavoidableExpiry(h)) {
-		return []*index.Hold{h}
+		return append(parts, h)
 	}
 	before, after := *h, *h
 	before.To = k.To
@@ -183,7 +188,7 @@ func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 			before.Confirmation = i
 		}
 	}
-	return append(splitAtReentry(p, &before), &after)
+	return append(splitAtReentry(parts, p, &before), &after)
 }
 
 // lastRetake returns the last reentry of h that may have taken a new lease from the server, or nil
@@ -300,8 +305,10 @@ func lossNotice(p *timeline.Pass) time.Duration {
 // For example, the server loses a write, and c1 goes on waiting for a minute. So the record of c0 has
 // survived, and the fault does not explain why c1 then works.
 func overlapFollowsFault(p *timeline.Pass, h *index.Hold) bool {
-	return slices.ContainsFunc(p.AllHolds(), func(o *index.Hold) bool {
-		if o.Client == h.Client || !o.Overlaps(h.From, h.To) {
+	type key struct{}
+	holds := timeline.Remember(p.Facts, key{}, func() intervals.Index[*index.Hold] { return intervals.New(p.AllHolds(), (*index.Hold).Ends) })
+	return holds.Any(h.From, h.To, func(o *index.Hold) bool {
+		if o.Client == h.Client {
 			return false
 		}
 		later := o
@@ -348,9 +355,9 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	// lock arrives after the lease has expired, and c0 starts to work. But c0 keeps running, and can
 	// check its lease before the next unit. So the delay excuses only a hold that consists of a
 	// single unit, and only if the delay came before that unit.
-	for _, f := range p.Faults {
+	for f := range p.FaultsByTime.During(h.Acquire.From, h.From) {
 		delays := f.Impact() == fault.Delays && f.Target == h.Client
-		if delays && len(h.Units) == 1 && f.Overlaps(h.Acquire.From, h.From) {
+		if delays && len(h.Units) == 1 {
 			first = min(first, f.From)
 		}
 	}
@@ -520,7 +527,8 @@ func workArrivesInOrder(p *timeline.Pass) {
 		}
 		// Look for a later unit of another replica that overtook e. If there is none, j is i-1.
 		arrived := e.Time() + e.Delay
-		j := i + slices.IndexFunc(events[i:], func(o history.Event) bool {
+		meanwhile := events[i:sort.Search(len(events), func(j int) bool { return events[j].Time() > arrived })]
+		j := i + slices.IndexFunc(meanwhile, func(o history.Event) bool {
 			return o.Op == history.OpWork && o.Client != e.Client && o.Time()+o.Delay < arrived-limits.WorkSlack
 		})
 		if j > i {
@@ -555,8 +563,8 @@ func noOverwrite(p *timeline.Pass) {
 		}
 		// A server fault may have ended a lease unknown to its holder, or brought an older record back.
 		// The writer may then rightly take the record for its own.
-		tampered := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-			return f.Impact() == fault.BreaksContract && f.Overlaps(held.Time()-held.TTL, e.Time())
+		tampered := p.FaultsByTime.Any(held.Time()-held.TTL, e.Time(), func(f timeline.Fault) bool {
+			return f.Impact() == fault.BreaksContract
 		})
 		if p.Exempts(tampered && left > 0, index.ExemptTampered) {
 			continue
@@ -582,8 +590,8 @@ func noOverwrite(p *timeline.Pass) {
 // that merely has nothing to do still relies on its lease, and a wrong clock stops no replica.
 func hasStopped(p *timeline.Pass, lease history.Event, at time.Duration) bool {
 	exited := p.LastEvent(lease.Client, at, history.OpExit) > p.LastEvent(lease.Client, lease.Time(), history.OpStart)
-	hit := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.Hits(lease.Client) && f.Overlaps(lease.Time(), at) && f.Impact() != fault.Skews
+	hit := p.FaultsByTime.Any(lease.Time(), at, func(f timeline.Fault) bool {
+		return f.Hits(lease.Client) && f.Impact() != fault.Skews
 	})
 	work := p.LastEvent(lease.Client, lease.Time()+lease.TTL, history.OpWork)
 	return (exited || hit) && (work < 0 || p.Index.Events[work].Time() < at)

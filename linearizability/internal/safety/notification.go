@@ -78,7 +78,7 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	// permit was free. So collect the holds that existed when the rival's hold began, including the
 	// rival's own. The call of the function conflict below tells whether they need more permits than
 	// there are.
-	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *index.Hold) bool {
+	others := slices.DeleteFunc(slices.Collect(p.HoldsByTime(h.Lock).During(rival.From, rival.From)), func(o *index.Hold) bool {
 		return o.From > rival.From || o.To <= rival.From
 	})
 	// If they do, some holder has lost its permit, but the history does not say which. Assume that it

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -72,11 +73,13 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	// The acquire may also have waited at the server behind another client that had a fault.
-	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
+	blocked := p.FaultsByTime.Any(h.Acquire.From, h.Acquire.To+limits.FaultEndSlack(p.RequestTimeout), func(f timeline.Fault) bool {
+		return p.Blocked(h, f)
+	})
 	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, limits.LongStall(p.Lease))
 	// If the client's clock jumps ahead later, a lease that it times seems to have ended long before.
-	backdated := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.Impact() == fault.Skews && f.Target == h.Client && f.Overlaps(h.From, h.From+p.Expiry)
+	backdated := p.FaultsByTime.Any(h.From, h.From+p.Expiry, func(f timeline.Fault) bool {
+		return f.Impact() == fault.Skews && f.Target == h.Client
 	})
 	if p.Exempts(heldUp || backdated || hindered(p, h, h.From), index.ExemptDisturbed) {
 		return
@@ -142,15 +145,18 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 // showsRenewal reports whether the history has a sign that the lock renews its leases: a successful
 // renewal, or a hold that lasted for longer than its ttl.
 func showsRenewal(p *timeline.Pass) bool {
-	return slices.ContainsFunc(p.AllHolds(), func(h *index.Hold) bool {
-		return h.Grant.LastSuccess(history.OpRenew, index.Never) != nil || min(h.To, p.End)-h.From > p.TTLOf(h.Client)
+	type key struct{}
+	return timeline.Remember(p.Facts, key{}, func() bool {
+		return slices.ContainsFunc(p.AllHolds(), func(h *index.Hold) bool {
+			return h.Grant.LastSuccess(history.OpRenew, index.Never) != nil || min(h.To, p.End)-h.From > p.TTLOf(h.Client)
+		})
 	})
 }
 
 // faultsOf returns the faults that affected the holder of h between the start of its acquire and
 // the given time. A fault counts as lasting until the client can have recovered from it.
 func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.Fault {
-	return slices.DeleteFunc(slices.Clone(p.Faults), func(f timeline.Fault) bool {
+	return slices.DeleteFunc(slices.Collect(p.FaultsByTime.During(h.Acquire.From-p.LongestRecovery(), until)), func(f timeline.Fault) bool {
 		return !f.Hits(h.Client) || !p.WithRecovery(f).Overlaps(h.Acquire.From, until)
 	})
 }
@@ -239,13 +245,17 @@ func lossExemption(p *timeline.Pass, g *index.Grant, loss index.Loss, at time.Du
 	}
 	// An acquire in doubt may have replaced g, if it can have taken effect since the last
 	// extension.
-	for _, t := range l.Attempts {
+	type key struct{ *index.Lock }
+	attempts := timeline.Remember(p.Facts, key{l}, func() intervals.Index[*index.Call] {
+		return intervals.New(l.Attempts, func(t *index.Call) (from, to time.Duration) { return t.From, t.AppliedBy() })
+	})
+	for t := range attempts.During(loss.Extended, at) {
 		if t.Revived {
 			// A revived attempt cannot have replaced g. Its delayed request can only write its own
 			// client's key to the store again, and leaves the lease of g as it is.
 			continue
 		}
-		if t.InDoubt() && t.From <= at && t.AppliedBy() >= loss.Extended {
+		if t.InDoubt() {
 			return index.ExemptUnknownOutcome
 		}
 	}
@@ -424,7 +434,7 @@ func waitAfter(p *timeline.Pass, h *index.Hold) (time.Duration, bool) {
 	if next.Acquire.From > h.To || next.From < h.To || p.Hindered(history.AllClients, h.To, next.From) {
 		return 0, false
 	}
-	return next.From - h.To, !slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+	return next.From - h.To, !p.FaultsByTime.Any(h.To-p.LongestRecovery(), next.From, func(f timeline.Fault) bool {
 		return f.Began != h.Ended && p.WithRecovery(f).Overlaps(h.To, next.From)
 	})
 }

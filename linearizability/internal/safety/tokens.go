@@ -121,6 +121,7 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 	var writer *index.Grant // of the writers visited so far, the one with the greatest token
 	var rivals []fencedHold // of the holds visited so far, those that may still cause a contradiction
 	equal := 0              // the index of the first grant that has the same token as g
+	kept := 0               // the number of rivals after the last were dropped
 	for i, g := range grants {
 		for ; grants[equal].Token < g.Token; equal++ {
 			if latest == nil || grants[equal].Sent > latest.Sent {
@@ -134,7 +135,10 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 		// The holds of a semaphore may overlap, so they show no order. Nor does a hold whose lease had
 		// already ended when it was granted.
 		if p.Permits() == 1 && !g.Holds[0].ExpiredWhenGranted() {
-			rivals = slices.DeleteFunc(rivals, func(o fencedHold) bool { return o.Token < g.Token && o.over < begins[i] })
+			if len(rivals) >= 2*kept { // a scan for each grant would be quadratic if few can be dropped
+				rivals = slices.DeleteFunc(rivals, func(o fencedHold) bool { return o.Token < g.Token && o.over < begins[i] })
+				kept = len(rivals)
+			}
 			h := newFenced(p, g)
 			// If both kinds of evidence give a symptom, prefer a StaleToken, because it shows the harm: a
 			// resource would accept a stale holder.
@@ -164,7 +168,7 @@ type fencedHold struct {
 func newFenced(p *timeline.Pass, g *index.Grant) fencedHold {
 	// A reentry may take a new lease, but reports no token for it. So the token is known to be right
 	// only for the part of the hold before such a reentry.
-	h := splitAtReentry(p, g.Holds[0])[0]
+	h := splitAtReentry(nil, p, g.Holds[0])[0]
 	return fencedHold{h, max(h.Acquire.From, ExcusedEnd(p)(h))}
 }
 

@@ -32,7 +32,8 @@ func noneIsLost(p *timeline.Pass) {
 			return t.Known < judged || t.MayBeSkipped(p.Contract) || !m.Timed && finishedSilently(p, log, t)
 		})
 	}
-	for i, e := range h {
+	log := new(worklog.TaskLog) // has the events before e
+	for _, e := range h {
 		if e.Op == history.OpFault || e.Op == history.OpDrain {
 			calm = e.Time()
 			if e.Phase == history.Invoke {
@@ -47,7 +48,6 @@ func noneIsLost(p *timeline.Pass) {
 			// The load may have submitted tasks faster than the replicas can run them. While the replicas
 			// work off such a backlog, an unfinished task may just be waiting for its turn. So start the
 			// timeout at the last time that a task of the load began its first attempt.
-			log := worklog.Tasks(h[:i])
 			wait := index.Span{From: max(began, log.BacklogEnd(m)), To: e.Time()}
 			overdue := p.Exceeds(wait.From, wait.To, timeout)
 			notRedelivered := p.Exceeds(wait.From, wait.To, limits.RedeliveryTimeout(&p.Params))
@@ -58,10 +58,11 @@ func noneIsLost(p *timeline.Pass) {
 			}
 			judged = began
 		}
+		log.Add(e)
 	}
-	log := worklog.Tasks(h)
+	lastBegun := log.LastBegun(m.Ends)
 	for _, t := range unfinished(log, history.Forever) {
-		wait := index.Span{From: max(calm, log.QueueEmpty(t.Known)), To: log.LastBegun(m.Ends)}
+		wait := index.Span{From: max(calm, log.QueueEmpty(t.Known)), To: lastBegun}
 		if len(t.Runs) > 0 {
 			wait.From = max(wait.From, t.Runs[len(t.Runs)-1].From)
 		}
@@ -127,6 +128,10 @@ func reportLoss(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, wait in
 // enough for the work to have been done, or the process has cut the task short. A process that could still
 // print has not run a task that it never began, nor finished one during which it was told to stop.
 func finishedSilently(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task) bool {
+	type key struct{ events int }
+	quickest := func() time.Duration {
+		return timeline.Remember(p.Facts, key{log.Events()}, func() time.Duration { return quickestTask(log) })
+	}
 	return slices.ContainsFunc(t.Acknowledgments, func(a worklog.Request) bool {
 		began := slices.ContainsFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.Process == a.Process && r.From <= a.At })
 		took := earlier(p, a.Process, cmp.Or(log.Took(t, a.Process, a.At), t.Known), limits.WorkSlack)
@@ -134,7 +139,7 @@ func finishedSilently(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task) b
 			return f.Effect == fault.Terminate && f.Hits(a.Process.Client) && took <= f.From && f.From <= a.At
 		})
 		silenced := (began || len(t.Runs) == 0) && isSilenced(p, a.Process, a.At)
-		return (began && !stopped || silenced) && a.At-took >= quickestTask(log)*3/4
+		return (began && !stopped || silenced) && a.At-took >= quickest()*3/4
 	})
 }
 

@@ -31,8 +31,12 @@ func (t *Timeline) Cite(s verdict.Symptom) []int {
 	// If the start or the result of a call is cited, cite the whole call: its start, its end, and any
 	// event with which the caller stopped waiting for the call or canceled it. The position of an
 	// event that does not exist is -1, which SortedUnique drops.
+	cited, known := map[int]bool{}, 0
 	for _, k := range t.Index.Calls {
-		if slices.Contains(events, k.Began) || k.Returned() && slices.Contains(events, k.Ended) {
+		for ; known < len(events); known++ {
+			cited[events[known]] = true
+		}
+		if cited[k.Began] || k.Returned() && cited[k.Ended] {
 			events = append(events, k.Began, k.GiveUpEvent, k.Ended, t.LastEvent(k.Client, min(k.Canceled, s.At), history.OpCancel))
 		}
 	}
@@ -102,10 +106,9 @@ func (t *Timeline) interference(lock string, since, until time.Duration) (events
 // LastGrant returns the position of the event that began the last hold of a lock before the given
 // time, or -1 if no hold began before then.
 func (t *Timeline) LastGrant(lock string, before time.Duration) int {
-	for _, h := range slices.Backward(t.HoldsOf(lock)) {
-		if h.From < before {
-			return h.Began
-		}
+	holds := t.HoldsOf(lock)
+	if n := len(holds) - len(HoldsAfter(holds, before-1)); n > 0 {
+		return holds[n-1].Began
 	}
 	return -1
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
@@ -70,7 +71,7 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 		start = max(before(host.Stalls, start, limits.OldestGrantRequest(p.Lease)), lastRequest(start))
 	}
 	// Go backward, because one fault may hold up the acquire until the next one begins.
-	for _, f := range slices.Backward(p.faultsAsFelt(h.Client, 0)) {
+	for _, f := range slices.Backward(p.faultsAtAcquire(h)) {
 		// A wrong clock holds up no request, and neither does a fault from which the client has recovered.
 		if f.Impact() == fault.Skews || f.Effect == fault.StoreClock || p.recoveredBy(h, f, start) {
 			continue
@@ -98,8 +99,30 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 	// may also record when the request that took the lease was sent (leaseFrom), which gives another
 	// bound. That bound gets the same slack, because the client may have computed the end of its
 	// lease before it sent the request. The client's pauses do not count toward that slack.
-	stopped := Union(slices.Concat(p.Stalls, p.Pauses(h.Client)))
-	return max(h.Acquire.From, before(host.recorded, start, slack), before(stopped, leaseFrom(h), slack))
+	stopped := slices.Clone(p.stallsDuring(h.Acquire.From, leaseFrom(h)))
+	for f := range p.FaultsByTime.During(h.Acquire.From, leaseFrom(h)) {
+		if f.Impact() == fault.Pauses && f.Target == h.Client {
+			stopped = append(stopped, f.Span)
+		}
+	}
+	return max(h.Acquire.From, before(host.recorded, start, slack), before(Union(stopped), leaseFrom(h), slack))
+}
+
+// faultsAtAcquire returns the faults that may have held up the acquire of h. Those of other clients are included
+// only if the requests were recorded, because nothing else shows their effect; see Blocked.
+func (p *Pass) faultsAtAcquire(h *index.Hold) (all []Fault) {
+	from, to := h.Acquire.From, h.Acquire.To+limits.FaultEndSlack(p.RequestTimeout)
+	if len(p.requests) == 0 {
+		return slices.Collect(p.feltBy(h.Client).During(from, to))
+	}
+	for f := range p.FaultsByTime.During(from, to) {
+		if f.Hits(h.Client) {
+			all = p.appendFelt(all, f, h.Client, 0)
+		} else {
+			all = append(all, f)
+		}
+	}
+	return all
 }
 
 // leaseFrom returns the recorded history.Event.LeaseFrom of h, or 0.
@@ -135,8 +158,8 @@ func (p *Pass) recoveredBy(h *index.Hold, f Fault, at time.Duration) bool {
 // the lock, and only then is c0 granted it. A reply that had waited for the stall would have arrived
 // before that release, so the lease of c0 is newer than the stall.
 func (p *Pass) stallsOfReply(h *index.Hold) *Pass {
-	disturbed := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Overlaps(h.Acquire.From, h.Acquire.To) })
-	if len(p.recorded) == 0 || len(p.requests) == 0 || p.Permits() > 1 || disturbed {
+	if len(p.recorded) == 0 || len(p.requests) == 0 || p.Permits() > 1 ||
+		p.FaultsByTime.Any(h.Acquire.From, h.Acquire.To, func(Fault) bool { return true }) {
 		return p
 	}
 	released := time.Duration(0)
@@ -165,8 +188,13 @@ func (t *Timeline) lastRenewal(h *index.Hold) *index.Call {
 		until = min(until, k.From)
 	}
 	// A renewal that returned after a takeover cannot have kept the lease alive until that takeover.
-	if i := slices.IndexFunc(h.Later(), h.Excludes); i >= 0 && t.Permits() == 1 {
-		until = min(until, h.Later()[i].From)
+	for _, next := range h.Later() {
+		if next.From >= until || t.Permits() > 1 {
+			break
+		}
+		if h.Excludes(next) {
+			until = next.From
+		}
 	}
 	return g.LastSuccess(history.OpRenew, until)
 }
@@ -177,7 +205,7 @@ func (t *Timeline) lastRenewal(h *index.Hold) *index.Call {
 func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 	first := index.Never
 	start := p.LeaseStart(h)
-	for _, i := range p.Since(start).withoutStallsBefore(p.ExposedFrom(h)).interruptionsOf(h.Client) {
+	for i := range p.Since(start).withoutStallsBefore(p.ExposedFrom(h)).interruptionsOf(h.Client).During(start-p.Expiry, h.Known) {
 		reach := i.Span     // the times at which the interruption can harm a lease
 		expiry := i.tooLong // the earliest time at which it can have ended the lease of h
 		if p.Profile.Session {
@@ -201,10 +229,9 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 		// is paused for longer than the ttl, but nobody takes the lock. c0 resumes and has time to
 		// renew its lease, or to find that it is gone. If c1 is granted the lock much later, while c0
 		// still believes that it is the holder, the pause is no excuse.
-		takesOver := func(o *index.Hold) bool {
-			return o.Began != h.Began && o.From > max(i.From, start) && p.Running(i.To, o.From) <= limits.TakeoverWindow(p.Expiry)
-		}
-		if start < reach.To && reach.From <= h.Known && slices.ContainsFunc(p.HoldsOf(h.Lock), takesOver) {
+		later := HoldsAfter(p.HoldsOf(h.Lock), max(i.From, start))
+		next := slices.IndexFunc(later, func(o *index.Hold) bool { return o.Began != h.Began })
+		if start < reach.To && next >= 0 && p.Running(i.To, later[next].From) <= limits.TakeoverWindow(p.Expiry) {
 			first = min(first, expiry)
 		}
 	}
@@ -218,9 +245,8 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	first := index.Never
 	start := p.LeaseStart(h)
-	for _, f := range p.faultsAsFelt(h.Client, 0) {
+	for f := range p.feltBy(h.Client).During(start, h.Known) {
 		switch {
-		case !f.Hits(h.Client) || !f.Overlaps(start, h.Known): // f does not affect h
 		case f.Impact() == fault.Cuts, f.Impact() == fault.Outage:
 			first = min(first, f.From)
 		case f.Impact() == fault.Delays && f.To-f.From > p.RequestTimeout:
@@ -251,9 +277,10 @@ func (p *Pass) ServerFault(h *index.Hold) time.Duration {
 		first = g.Lock.Edited[i]
 	}
 	shift := time.Duration(0) // the sum of the errors of the server's clock so far
-	for _, f := range p.Faults {
+	for f := range p.leaseEndingFaults().During(start, index.Never) {
 		switch {
-		case f.To < start:
+		case f.From >= first:
+			return first
 		case f.Effect == fault.LostWrite:
 			first = min(first, max(f.From, start))
 		case f.Effect == fault.StoreClock:
@@ -262,6 +289,15 @@ func (p *Pass) ServerFault(h *index.Hold) time.Duration {
 		}
 	}
 	return first
+}
+
+// leaseEndingFaults returns the lost writes and the errors of the server's clock.
+func (t *Timeline) leaseEndingFaults() intervals.Index[Fault] {
+	type key struct{}
+	return Remember(t.Facts, key{}, func() intervals.Index[Fault] {
+		harmless := func(f Fault) bool { return f.Effect != fault.LostWrite && f.Effect != fault.StoreClock }
+		return intervals.New(slices.DeleteFunc(slices.Clone(t.Faults), harmless), Fault.Ends)
+	})
 }
 
 // shortenedExpiry returns the earliest time at which the lease of h may have expired if the
@@ -343,8 +379,8 @@ func (p *Pass) LostAt(h *index.Hold) (at time.Duration, lost bool) {
 // another thread of the same client had the lock during h. The release of either thread may then
 // end both holds.
 func (p *Pass) SharedWithThread(h *index.Hold) bool {
-	return p.Contract.SharedByThreads && slices.ContainsFunc(p.HoldsOf(h.Lock), func(o *index.Hold) bool {
-		return o.Client == h.Client && o.Grant != h.Grant && o.Overlaps(h.From, h.Known)
+	return p.Contract.SharedByThreads && p.HoldsByTime(h.Lock).Any(h.From, h.Known, func(o *index.Hold) bool {
+		return o.Client == h.Client && o.Grant != h.Grant
 	})
 }
 

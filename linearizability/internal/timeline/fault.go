@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
@@ -40,8 +41,9 @@ func (f Fault) OfNetwork() bool {
 func (t *Timeline) IsBrief(f Fault) bool { return f.OfNetwork() && f.To-f.From < t.Brief }
 
 // readFault updates t.Faults and t.serverStalls if e begins or ends a fault or a stall of the
-// server. event is the position of e in the history.
-func (t *Timeline) readFault(event int, e *history.Event) {
+// server. event is the position of e in the history. active has the positions in t.Faults of the
+// faults that have not ended.
+func (t *Timeline) readFault(event int, e *history.Event, active map[fault.Fault][]int) {
 	open := index.Span{From: e.Time(), To: index.Never}
 	injected := e.Fault // nil unless e is about a fault
 	begins := e.Phase == history.Invoke
@@ -68,12 +70,12 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 		// request and the reply. Such a fault excuses nothing, however long it lasts. The timeouts of an
 		// application are unknown, so for it no latency is too low.
 	case begins:
+		active[*injected] = append(active[*injected], len(t.Faults))
 		t.Faults = append(t.Faults, Fault{open, *injected, event, -1})
 	default: // e ends a fault
-		for i, f := range t.Faults {
-			if f.Ended >= 0 || f.Fault != *injected {
-				continue
-			}
+		for _, i := range active[*injected] {
+			f := t.Faults[i]
+			active[*injected] = active[*injected][1:]
 			// A message that was sent just before the end of the fault is still delayed.
 			t.Faults[i].To = e.Time() + latencyOf(f.Fault)
 			t.Faults[i].Ended = event
@@ -117,20 +119,15 @@ func (t *Timeline) addUnrecordedPauses() {
 //     because a paused holder, for example, can keep this client waiting. The time is 0 if there was
 //     no fault, and is later than the given time if a fault is still active.
 func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope, healed time.Duration) {
-	for _, f := range t.Faults {
-		switch {
-		case f.From > at: // the fault has not begun yet
-		case f.Hits(client):
-			e = limits.ThisClient
-			healed = max(healed, f.To)
-		case f.Effect == fault.Crash:
-			// Another client's crash counts as healed at once, because nobody needs to wait for
-			// that client to restart.
-			e = max(e, limits.OtherClient)
-			healed = max(healed, f.From)
-		default:
-			e = max(e, limits.OtherClient)
-			healed = max(healed, f.To)
+	healed, begun := t.faultsOfOthers.healedAt(at)
+	if !begun {
+		return limits.NoFault, 0
+	}
+	e = limits.OtherClient
+	for _, target := range []int{client, fault.Store} {
+		faults := t.faultsOf[target]
+		if own, begun := faults.healedAt(at); begun {
+			e, healed = limits.ThisClient, max(healed, own)
 		}
 	}
 	return e, healed
@@ -143,8 +140,8 @@ func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope
 // example, c0 has already waited for too long when a fault begins, and gets the lock soon after the
 // fault has healed. At the end of s, the wait would seem short.
 func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
-	for _, f := range t.Faults {
-		if s.From < f.From && f.From <= s.To {
+	for f := range t.FaultsByTime.During(s.From, s.To) {
+		if s.From < f.From {
 			all = append(all, f.From-1)
 		}
 	}
@@ -197,25 +194,14 @@ func (t *Timeline) WithRecovery(f Fault) index.Span {
 // FaultDuring reports whether a fault of any client or of the server, or the recovery from it,
 // overlaps [from, to].
 func (t *Timeline) FaultDuring(from, to time.Duration) bool {
-	longestRecovery := max(limits.StartupTime, t.Expiry)
-	for i := range t.Faults {
-		// The first test only saves time, because a random run has many faults and many calls.
-		if f := &t.Faults[i]; f.Overlaps(from-longestRecovery, to) && t.WithRecovery(*f).Overlaps(from, to) {
-			return true
-		}
-	}
-	return false
+	return t.FaultsByTime.Any(from-t.LongestRecovery(), to, func(f Fault) bool { return t.WithRecovery(f).Overlaps(from, to) })
 }
 
+// LongestRecovery returns the most that WithRecovery adds to a fault.
+func (t *Timeline) LongestRecovery() time.Duration { return max(limits.StartupTime, t.Expiry) }
+
 // Pauses returns the times in which a fault kept the client from running.
-func (t *Timeline) Pauses(client int) (pauses []index.Span) {
-	for _, f := range t.Faults {
-		if f.Impact() == fault.Pauses && f.Target == client {
-			pauses = append(pauses, f.Span)
-		}
-	}
-	return pauses
-}
+func (t *Timeline) Pauses(client int) []index.Span { return slices.Clip(t.pauses[client]) }
 
 // Blocked reports whether the acquire of h appears to have been blocked in the server until f
 // ended. That can happen even if f hit another client. For example, f may have paused that client
@@ -230,45 +216,68 @@ func (t *Timeline) Blocked(h *index.Hold, f Fault) bool {
 	return waited && t.LastRequest(h.Client, end).Time() < end-t.RequestTimeout
 }
 
-// faultsAsFelt returns t.Faults, narrowed to what the client felt of them. A fault that hits only some
+// faultsAsFelt returns the faults that hit the client, narrowed to what it felt of them. A fault that hits only some
 // requests is replaced by one copy for each span in which it hit the client; see hitsOf. For example,
 // a fault that loses one request in a thousand does nothing to most leases, however long it is active.
 //
 // Each hit is extended by the duration "longer", but not beyond the end of the fault.
 func (t *Timeline) faultsAsFelt(client int, longer time.Duration) (all []Fault) {
-	for _, f := range t.Faults {
-		hits, known := t.hitsOf(f, client)
-		if !known {
-			all = append(all, f)
-			continue
-		}
-		var felt []index.Span
-		for _, hit := range hits {
-			if hit.Overlaps(f.From, f.To) {
-				felt = append(felt, index.Span{From: max(hit.From, f.From), To: min(hit.To+longer, f.To)})
-			}
-		}
-		for _, s := range Union(felt) {
-			all = append(all, Fault{s, f.Fault, f.Began, f.Ended})
-		}
+	for _, f := range t.FaultsHitting(client) {
+		all = t.appendFelt(all, f, client, longer)
 	}
 	return all
 }
 
+// appendFelt appends what the client felt of f, which hits it.
+func (t *Timeline) appendFelt(all []Fault, f Fault, client int, longer time.Duration) []Fault {
+	hits, known := t.hitsOf(f, client)
+	if !known {
+		return append(all, f)
+	}
+	var felt []index.Span
+	for hit := range hits.During(f.From, f.To) {
+		felt = append(felt, index.Span{From: max(hit.From, f.From), To: min(hit.To+longer, f.To)})
+	}
+	for _, s := range Union(felt) {
+		all = append(all, Fault{s, f.Fault, f.Began, f.Ended})
+	}
+	return all
+}
+
+// feltBy returns faultsAsFelt(client, 0), for a search by time.
+func (t *Timeline) feltBy(client int) intervals.Index[Fault] {
+	type key struct {
+		client  int
+		session bool // see WithoutGuessedSession
+	}
+	return Remember(t.Facts, key{client, t.Profile.Session}, func() intervals.Index[Fault] {
+		return intervals.New(t.faultsAsFelt(client, 0), Fault.Ends)
+	})
+}
+
 // hitsOf returns the spans of the client's requests that f may have hit. The result "known" is false
 // if f hits all requests, or if the history does not show which. Only a random run shows that.
-func (t *Timeline) hitsOf(f Fault, client int) (hits []index.Span, known bool) {
+func (t *Timeline) hitsOf(f Fault, client int) (hits intervals.Index[index.Span], known bool) {
+	type key struct {
+		client int
+		slow   bool
+	}
+	byTime := func(slow bool, spans ...[]index.Span) intervals.Index[index.Span] {
+		return Remember(t.Facts, key{client, slow}, func() intervals.Index[index.Span] {
+			return intervals.New(Union(slices.Concat(spans...)), index.Span.Ends)
+		})
+	}
 	switch {
-	case t.IsProbe() || !f.Hits(client):
-		return nil, false
+	case t.IsProbe():
+		return hits, false
 	case f.Effect == fault.PacketLoss:
 		// A lost packet shows only as a slow call. So the calls must include the requests that keep the
 		// lease alive, which the heartbeats of a session are not.
-		return t.slowCalls[client], t.renews[client] && !t.Profile.Session
+		return byTime(true, t.slowCalls[client]), t.renews[client] && !t.Profile.Session
 	case f.Chance == 0 || f.Chance == fault.Certain:
-		return nil, false
+		return hits, false
 	}
-	return slices.Concat(t.hits[client], t.hits[history.AllClients]), true
+	return byTime(false, t.hits[client], t.hits[history.AllClients]), true
 }
 
 // readSlowCalls sets t.slowCalls and t.renews. A call is slow if its outcome is unknown, or if it took
@@ -310,7 +319,7 @@ type interruption struct {
 }
 
 // interruptionsOf returns the interruptions of a client.
-func (p *Pass) interruptionsOf(client int) []interruption {
+func (p *Pass) interruptionsOf(client int) intervals.Index[interruption] {
 	if all, known := p.interruptions[client]; known {
 		return all
 	}
@@ -323,15 +332,15 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	outages := slices.Concat(p.LongStalls(), p.ServerStalls)
 	// Extend each hit of a fault by one ttl, because the client may be slow to repeat the request.
 	for _, f := range p.faultsAsFelt(client, p.TTL) {
-		if f.OfNetwork() && f.Hits(client) {
+		if f.OfNetwork() {
 			gaps = append(gaps, p.withRenewalPause(client, f.Span))
 		} else if f.Impact() == fault.Outage {
 			outages = append(outages, f.Span)
 		}
 	}
 	all := slices.Concat(addingUp(Union(gaps), p.timingOf(client).Brief, p.TTL), addingUp(outages, 0, p.TTL))
-	p.interruptions[client] = all
-	return all
+	p.interruptions[client] = intervals.New(all, interruption.Ends)
+	return p.interruptions[client]
 }
 
 // withRenewalPause extends s, in which a fault hit the client, by Profile.RenewalPause. It does so only if the

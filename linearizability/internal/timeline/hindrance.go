@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
@@ -18,9 +19,8 @@ import (
 //
 // Do not use Hindered for a time limit, because a short hindrance does not explain a long wait.
 func (t *Timeline) Hindered(client int, from, to time.Duration) bool {
-	return slices.ContainsFunc(t.hindrances, func(i history.Interval) bool {
-		applies := i.Client == client || i.Client == history.AllClients || client == history.AllClients
-		return applies && i.From <= to && from <= i.To
+	return t.hindrances.Any(from, to, func(i history.Interval) bool {
+		return i.Client == client || i.Client == history.AllClients || client == history.AllClients
 	})
 }
 
@@ -54,7 +54,7 @@ func (t *Timeline) readHindrances() {
 			t.obstacles = append(t.obstacles, history.Interval{Client: client, To: index.Never})
 		}
 	}
-	t.hindrances = slices.Concat(t.obstacles, t.Outages)
+	hindrances := slices.Concat(t.obstacles, t.Outages)
 	// Stalls count if they add up to enough to make a request time out, or to cost a lease.
 	var stalls []index.Span
 	for _, s := range t.Stalls {
@@ -62,6 +62,7 @@ func (t *Timeline) readHindrances() {
 	}
 	stalls = Union(stalls)
 	for _, i := range slices.Concat(addingUp(stalls, headroom, t.RequestTimeout), addingUp(stalls, limits.LongStall(t.TTL), t.TTL)) {
-		t.hindrances = append(t.hindrances, history.Interval{Client: history.AllClients, From: i.From, To: i.To})
+		hindrances = append(hindrances, history.Interval{Client: history.AllClients, From: i.From, To: i.To})
 	}
+	t.hindrances = intervals.New(hindrances, func(i history.Interval) (from, to time.Duration) { return i.From, i.To })
 }

@@ -22,9 +22,10 @@ import (
 // end(h) must return the earliest time at which h may have ended. That may be before the recorded
 // end of h, for example if a fault excuses an earlier expiry of the lease.
 func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model.Hold {
-	all := make([]*model.Hold, len(holds))
+	all, values := make([]*model.Hold, len(holds)), make([]model.Hold, len(holds))
 	for i, h := range holds {
-		m := &model.Hold{ID: i, Client: h.Client, Shared: h.Mode == history.Shared, Token: h.Token}
+		m := &values[i]
+		*m = model.Hold{ID: i, Client: h.Client, Shared: h.Mode == history.Shared, Token: h.Token}
 		// Package model accepts a range of possible times for the start of a hold, and another for
 		// its end. Give it only the latest start and the earliest end. That favors the lock,
 		// because a shorter hold can only have fewer conflicts.
@@ -52,7 +53,7 @@ func OwnEnd(h *index.Hold) time.Duration { return h.To }
 func (p *Pass) Conflict(
 	m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration,
 ) (conflict []*index.Hold, err error) {
-	found, err := model.Conflict(p.Context, m, ForModel(holds, end))
+	found, err := p.answers.Conflict(p.Context, m, ForModel(holds, end))
 	slices.SortFunc(found, func(a, b *model.Hold) int { return a.ID - b.ID })
 	for _, h := range found {
 		conflict = append(conflict, holds[h.ID])
@@ -131,7 +132,9 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 			// A hold does not include its end time, but an interval in an IntervalSet does. So subtract
 			// 1ns.
 			all[h.Mode].Add(h.From, h.To-1)
-			own[h.Mode].Of(h.Client).Add(h.From, h.To-1)
+			if m.ThreadsShare {
+				own[h.Mode].Of(h.Client).Add(h.From, h.To-1)
+			}
 		}
 	}
 	// full reports whether the holds that overlap [from, to) leave no permit for an acquire of the

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
@@ -55,7 +56,7 @@ func (p *Pass) withStalls(recorded, supposed []index.Span) *Pass {
 	other.recorded = recorded
 	other.supposed = supposed
 	other.Stalls = Union(slices.Concat(recorded, supposed))
-	other.interruptions = map[int][]interruption{}
+	other.Memo, other.interruptions = Memo{}, map[int]intervals.Index[interruption]{}
 	return &other
 }
 

@@ -40,9 +40,12 @@ import (
 	"sort"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -66,6 +69,10 @@ type Timeline struct {
 	// library time out. If the subject is a library, the crash of a client (OpCrash) is in this list. The
 	// crash of a replica is not, because the history records it as an exit (OpExit).
 	Faults []Fault
+	// FaultsByTime has Faults, for a search by the time in which they were active.
+	FaultsByTime intervals.Index[Fault]
+	// Facts has what has been derived from the history alone.
+	Facts Memo
 
 	// Complete means that the history has a ttl, from which the time limits follow, and an event for
 	// every fault. The sign of the latter is a profile, which shows that Lockproof recorded the history.
@@ -75,8 +82,15 @@ type Timeline struct {
 
 	// sessionGuessed means that Profile.Session is set only because nothing rules a session out.
 	sessionGuessed bool
+	// answers has what Porcupine has said so far.
+	answers model.Answers
+	// faultsOf has Faults by their target. faultsOfOthers has them all, as they concern a client that they do not hit.
+	faultsOf       map[int]faultList
+	faultsOfOthers faultList
+	// pauses has the results of Pauses.
+	pauses map[int][]index.Span
 	// hindrances are the intervals for which Hindered is true.
-	hindrances []history.Interval
+	hindrances intervals.Index[history.Interval]
 	// obstacles are the hindrances that were planned: outages, denials and slow links.
 	obstacles []history.Interval
 	// slowReplies are the outages in which a real server was slow to answer, which nobody planned.
@@ -99,7 +113,7 @@ type Timeline struct {
 // is never nil. A random run gets a profile that is derived from its header and its events.
 func New(x *index.Index, p history.Params) *Timeline {
 	t := &Timeline{Params: p, Oracle: x.Oracle, Index: x, Complete: p.Profile != nil && p.TTL > 0 && !p.UnrecordedFaults}
-	t.End = x.End
+	t.End, t.Facts, t.answers = x.End, Memo{}, model.Answers{}
 	t.RequestTimeout = cmp.Or(p.RequestTimeout, limits.DefaultRequestTimeout(p.TTL))
 	if !t.IsProbe() {
 		t.Profile = observedProfile(&p, x.Events)
@@ -111,6 +125,7 @@ func New(x *index.Index, p history.Params) *Timeline {
 	}
 	t.readEvents()
 	t.addUnrecordedPauses()
+	t.arrangeFaults()
 	t.readHits()
 	t.readSlowCalls()
 	t.readHindrances()
@@ -165,7 +180,7 @@ func (p *Pass) WithoutGuessedSession() *Pass {
 	t.Profile = &profile
 	t.sessionGuessed = false
 	other := *p
-	other.Timeline = &t
+	other.Timeline, other.Memo = &t, Memo{}
 	return &other
 }
 
@@ -173,6 +188,7 @@ func (p *Pass) WithoutGuessedSession() *Pass {
 func (t *Timeline) readEvents() {
 	t.Calls = slices.DeleteFunc(slices.Clone(t.Index.Calls), func(k *index.Call) bool { return k.Name() == "" })
 	t.requests = map[int][]*history.Event{}
+	active := map[fault.Fault][]int{}
 	for i := range t.Index.Events {
 		e := &t.Index.Events[i]
 		// An OpClaim records that a replica wrote the lock's record. It has nothing to do with the
@@ -183,7 +199,7 @@ func (t *Timeline) readEvents() {
 		if e.Op == history.OpRequest || releases {
 			t.requests[e.Client] = append(t.requests[e.Client], e)
 		}
-		t.readFault(i, e)
+		t.readFault(i, e, active)
 	}
 }
 
@@ -209,23 +225,14 @@ func (t *Timeline) readWork() {
 // HoldsOf returns the holds of the named lock, or nil if the history has no such lock. It does not
 // return the holds of replicas.
 func (t *Timeline) HoldsOf(lock string) []*index.Hold {
-	return cmp.Or(t.Index.ByName[lock], new(index.Lock)).Holds
+	if l := t.Index.ByName[lock]; l != nil {
+		return l.Holds
+	}
+	return nil
 }
 
 // AllHolds returns the holds of all locks.
 func (t *Timeline) AllHolds() []*index.Hold { return slices.Concat(t.Holds...) }
-
-// LastEvent returns the position of the client's last event that has one of the given operations,
-// and is no later than the given time. It returns -1 if there is no such event.
-func (t *Timeline) LastEvent(client int, at time.Duration, ops ...history.Op) int {
-	h := t.Index.Events
-	for i := sort.Search(len(h), func(i int) bool { return h[i].Time() > at }) - 1; i >= 0; i-- {
-		if h[i].Client == client && slices.Contains(ops, h[i].Op) {
-			return i
-		}
-	}
-	return -1
-}
 
 // IsProbe reports whether the history is that of a probe.
 func (t *Timeline) IsProbe() bool { return t.Kind.IsProbe() }
@@ -325,6 +332,10 @@ type Pass struct {
 	// Unlike a stall of the server, they only extend the time limits of waits.
 	SlowReplies []index.Span
 
+	// KindsOnly means that the caller wants to know only which kinds of symptoms there are. A rule may then
+	// save the time for counting its cases.
+	KindsOnly bool
+
 	// Tally counts the cases that the rule has checked or exempted. A case is one chance for the
 	// rule to fail.
 	Tally index.Tally
@@ -334,17 +345,23 @@ type Pass struct {
 	// leaves it zero, the property has held in the cases of the Tally.
 	Result verdict.Property
 
+	// Memo has what has been derived under the assumptions of this pass.
+	Memo Memo
+
 	// These are the two parts of Stalls: the stalls that were recorded, and those that this pass only
 	// supposes.
 	recorded, supposed []index.Span
 	// interruptions caches the results of interruptionsOf, by client.
-	interruptions map[int][]interruption
+	interruptions map[int]intervals.Index[interruption]
 }
 
 // Strictly returns a new pass that assumes the declared contract, and that nothing stalled.
 func (t *Timeline) Strictly(ctx context.Context) *Pass {
-	return &Pass{Timeline: t, Context: ctx, Contract: t.Contract, interruptions: map[int][]interruption{}}
+	return &Pass{Timeline: t, Context: ctx, Contract: t.Contract, Memo: Memo{}, interruptions: map[int]intervals.Index[interruption]{}}
 }
+
+// HasStalls reports whether the history records a stall. If not, Tolerantly allows for no more than Strictly.
+func (t *Timeline) HasStalls() bool { return len(t.Stalls)+len(t.serverStalls)+len(t.slowReplies) > 0 }
 
 // Tolerantly is like Strictly, but the pass allows for the recorded stalls of the host and the
 // server. The given spans are supposed stalls of the host, for which the pass allows too.
@@ -376,14 +393,26 @@ func Union(spans []index.Span) (union []index.Span) {
 // result is negative if to < from.
 func (p *Pass) Running(from, to time.Duration, gaps ...index.Span) time.Duration {
 	left := to - from
-	all := p.Stalls
+	all := p.stallsDuring(from, to)
 	if len(gaps) > 0 {
-		all = Union(slices.Concat(all, gaps)) // so that no time is subtracted twice
+		all = slices.Clone(all)
+		for _, s := range gaps {
+			if s.Overlaps(from, to) {
+				all = append(all, s)
+			}
+		}
+		all = Union(all) // so that no time is subtracted twice
 	}
 	for _, s := range all {
 		left -= max(0, min(s.To, to)-max(s.From, from))
 	}
 	return left
+}
+
+// stallsDuring returns the elements of p.Stalls that overlap [from, to].
+func (p *Pass) stallsDuring(from, to time.Duration) []index.Span {
+	later := p.Stalls[sort.Search(len(p.Stalls), func(i int) bool { return p.Stalls[i].To >= from }):]
+	return later[:sort.Search(len(later), func(i int) bool { return later[i].From > to })]
 }
 
 // Stalled reports whether stalls may have affected the interval [from, to]. That is so if the
