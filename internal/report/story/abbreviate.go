@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
@@ -30,6 +31,8 @@ type abbreviator struct {
 	ofTasks map[string]bool
 	// values has the values of each field of a JSON record, up to two.
 	values map[string][]string
+	// texts has the results of text so far. A long story repeats few texts many times.
+	texts map[string]string
 }
 
 // namespacePattern matches the namespace of a run on a real server.
@@ -54,8 +57,8 @@ var (
 // newAbbreviator returns an abbreviator for the locks, the IDs of the tasks and the requests of a story.
 func newAbbreviator(locks, tasks []string, requests []wire.Request) *abbreviator {
 	a := &abbreviator{secrets: redact.FromProcess(), locks: locks, ids: map[string]string{}, values: map[string][]string{}}
-	a.ofTasks, a.times = map[string]bool{}, map[string]time.Duration{}
-	for _, task := range tasks {
+	a.ofTasks, a.times, a.texts = map[string]bool{}, map[string]time.Duration{}, map[string]string{"": ""}
+	for _, task := range slices.Compact(slices.Sorted(slices.Values(tasks))) {
 		forms := task + " " + wire.Shorten(task) // the second is how a request log has the ID
 		for _, part := range slices.Concat(timestamp.FindAllString(forms, -1), randomID.FindAllString(forms, -1)) {
 			a.ofTasks[part] = true
@@ -114,11 +117,31 @@ func (a *abbreviator) names(text string) string {
 
 // text abbreviates a message, and removes credentials and control characters from it.
 func (a *abbreviator) text(text string) string {
-	if text == "" {
-		return ""
+	short, known := a.texts[text]
+	if known {
+		return short
 	}
-	text = a.names(a.secrets.String(text))
-	return humanize.Line(randomID.ReplaceAllStringFunc(text, func(id string) string { return cmp.Or(a.ids[id], id) }))
+	if short = a.secrets.String(text); mayHaveID(short) {
+		short = randomID.ReplaceAllStringFunc(a.names(short), func(id string) string { return cmp.Or(a.ids[id], id) })
+	}
+	a.texts[text] = humanize.Line(short)
+	return a.texts[text]
+}
+
+// mayHaveID reports whether text has a hyphen, two dots or eight hexadecimal digits in a row. Every name, timestamp
+// and random id has one of these, and their patterns take much longer to try.
+func mayHaveID(text string) bool {
+	const shortest = 8
+	digits := 0
+	for _, r := range text {
+		if digits++; !unicode.Is(unicode.ASCII_Hex_Digit, r) {
+			digits = 0
+		}
+		if digits == shortest {
+			return true
+		}
+	}
+	return strings.Contains(text, "-") || strings.Contains(text, "..")
 }
 
 // longRecord is the length from which a request does not fit on a line beside its time and client.

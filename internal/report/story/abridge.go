@@ -71,7 +71,7 @@ func (l *Line) neighbor(lines iter.Seq2[int, *Line], gap time.Duration) *Line {
 func countRepeats(lines []*Line) (kept []*Line) {
 	open := map[string]*Line{} // by shape
 	for _, l := range lines {
-		shape := l.shape()
+		shape := l.shape
 		switch first := open[shape]; {
 		case l.changes || l.Faulted:
 			for shape, o := range open {
@@ -117,7 +117,7 @@ func rank(lines []*Line) []int {
 	seen, begun := map[string]bool{}, false
 	lastAsked := map[int]int{} // by client, the last line of an acquire that had to wait for too long
 	for i, l := range lines {
-		shape := l.shape()
+		shape := l.shape
 		isNew[i], seen[shape] = !seen[shape], true
 		if l.waits {
 			lastAsked[l.Client] = i
@@ -140,11 +140,13 @@ func rank(lines []*Line) []int {
 	tells := func(j int) bool { return says(j) && telling.MatchString(lines[j].Text) }
 	var output []int
 	for _, j := range slices.Concat(nearest(lines, +1, tells), nearest(lines, -1, tells), nearest(lines, +1, says), nearest(lines, -1, says)) {
-		output = appendNew(output, j)
+		if len(output) < maxOutput {
+			output = appendNew(output, j)
+		}
 	}
 	requests := nearest(lines, -1, func(j int) bool { return lines[j].IsMessage() }) // such as the read before a write
 	requests = slices.AppendSeq(requests, maps.Values(lastAsked))
-	for _, j := range append(requests, output[:min(len(output), maxOutput)]...) {
+	for _, j := range append(requests, output...) {
 		ranks[j] = max(ranks[j], deciding)
 	}
 	for _, j := range decisiveRequests(lines) {
@@ -160,8 +162,10 @@ func decisiveRequests(lines []*Line) []int {
 	told := map[string]bool{}
 	freed, freedInTime := -1, -1
 	for i, l := range lines {
-		if key := l.Who() + varying.ReplaceAllString(l.Reply, "#"); l.newError && l.Reply != "" && !told[key] {
-			found, told[key] = append(found, i), true
+		if l.newError && l.Reply != "" {
+			if key := l.Who() + varying.ReplaceAllString(l.Reply, "#"); !told[key] {
+				found, told[key] = append(found, i), true
+			}
 		}
 		if l.frees {
 			freed = i
@@ -178,16 +182,22 @@ func decisiveRequests(lines []*Line) []int {
 
 // nearest goes in a direction from each fault and each essential line, to the first line of its client that matches.
 func nearest(lines []*Line, direction int, matches func(int) bool) (found []int) {
-	for i, l := range lines {
-		if !l.Faulted && !l.essential() {
-			continue
+	// One pass against the direction has always seen the nearest match last.
+	against := slices.All(lines)
+	if direction > 0 {
+		against = slices.Backward(lines)
+	}
+	match := map[int]int{} // by client; for fault.Store, that of any client
+	for i, l := range against {
+		if j, ok := match[l.Client]; ok && (l.Faulted || l.essential()) {
+			found = append(found, j)
 		}
-		for j := i + direction; 0 <= j && j < len(lines); j += direction {
-			if (lines[j].Client == l.Client || l.Client == fault.Store) && matches(j) {
-				found = append(found, j)
-				break
-			}
+		if matches(i) {
+			match[l.Client], match[fault.Store] = i, i
 		}
+	}
+	if direction > 0 {
+		slices.Reverse(found)
 	}
 	return found
 }

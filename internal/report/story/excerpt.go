@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/internal/live/lastwords"
 	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/wire"
@@ -29,6 +30,13 @@ type excerpt struct {
 	locks   []string
 	clients []int
 	spans   []*Span
+	// lockNumbers has the position of each of locks, from 1.
+	lockNumbers map[string]int
+	// spansOf has the spans of each client and kind, and holding those that make a client a holder.
+	spansOf map[lane]intervals.Index[*Span]
+	holding intervals.Index[*Span]
+	// processOf has, by client, the process of all its calls and holds, or -1 if it has several.
+	processOf map[int]int
 	// waits are the acquires that were in progress while the lock made no progress, if that is the finding.
 	waits    []*Span
 	requests []wire.Request
@@ -47,11 +55,7 @@ func newExcerpt(f finding.Finding) *excerpt {
 	if f.Symptom.Kind == "" && x.to == 0 {
 		x.to = End(&r.Params, r.History)
 	}
-	x.locks = []string{f.Symptom.Lock}
-	for i := range r.History {
-		x.locks = appendNew(x.locks, r.History[i].Lock)
-	}
-	x.locks = slices.DeleteFunc(x.locks, func(name string) bool { return name == "" })
+	x.findLocks(f.Symptom.Lock)
 	if !r.Params.Kind.IsProbe() { // A probe is short, and all of it may matter.
 		x.narrow(f)
 	}
@@ -63,6 +67,7 @@ func newExcerpt(f finding.Finding) *excerpt {
 	if r.Params.Kind == history.KindTasks && f.Symptom.Kind != "" {
 		x.followTask(f)
 	}
+	x.arrangeSpans()
 	var tasks []string
 	for i := range r.History {
 		if task := r.History[i].Task; task != "" {
@@ -81,13 +86,57 @@ func newExcerpt(f finding.Finding) *excerpt {
 	return x
 }
 
+// findLocks sets x.locks. The excerpt of a random run has only the lock of its finding, if there is one.
+func (x *excerpt) findLocks(ofFinding string) {
+	x.lockNumbers = map[string]int{}
+	add := func(name string) {
+		if !x.hasLock(name) {
+			x.locks = append(x.locks, name)
+			x.lockNumbers[name] = len(x.locks)
+		}
+	}
+	add(ofFinding)
+	if ofFinding == "" || x.Params.Kind.IsProbe() {
+		for i := range x.History {
+			add(x.History[i].Lock)
+		}
+	}
+}
+
+// A lane names the spans of one client and kind.
+type lane struct {
+	client int
+	kind   SpanKind
+}
+
+// arrangeSpans prepares x.spans, which must not change afterwards, for searches.
+func (x *excerpt) arrangeSpans() {
+	lanes := map[lane][]*Span{}
+	var holding []*Span
+	x.processOf = map[int]int{}
+	for _, s := range x.spans {
+		switch process, seen := x.processOf[s.Client]; {
+		case s.Kind != Call && s.Kind != Hold:
+		case !seen:
+			x.processOf[s.Client] = s.First.Process
+		case process != s.First.Process:
+			x.processOf[s.Client] = -1
+		}
+		lanes[lane{s.Client, s.Kind}] = append(lanes[lane{s.Client, s.Kind}], s)
+		if s.Kind == Work || s.Kind == Hold && x.lockNumbers[s.First.Lock] == 1 {
+			holding = append(holding, s)
+		}
+	}
+	x.spansOf, x.holding = map[lane]intervals.Index[*Span]{}, intervals.New(holding, (*Span).bounds)
+	for l, spans := range lanes {
+		x.spansOf[l] = intervals.New(spans, (*Span).bounds)
+	}
+}
+
 // narrow limits the excerpt to the lock and the clients of a finding, from a ttl before its first event.
 func (x *excerpt) narrow(f finding.Finding) {
 	first, _ := f.Interval()
 	x.from, x.clients = first-x.Params.TTL, f.Clients()
-	if f.Symptom.Lock != "" {
-		x.locks = x.locks[:1]
-	}
 	if k := f.Symptom.Kind; k == verdict.Progress || k == oracle.HandOff || k == oracle.Starvation {
 		x.followWait(f.Symptom)
 	}
@@ -110,7 +159,7 @@ func (x *excerpt) followWait(s verdict.Symptom) {
 	}
 }
 
-func (x *excerpt) hasLock(name string) bool { return name == "" || slices.Contains(x.locks, name) }
+func (x *excerpt) hasLock(name string) bool { return name == "" || x.lockNumbers[name] > 0 }
 
 func (x *excerpt) hasClient(client int) bool {
 	return len(x.clients) == 0 || client == fault.Store || slices.Contains(x.clients, client)
@@ -147,8 +196,8 @@ func (x *excerpt) failed(q *wire.Request) bool {
 
 // during returns the spans of a kind that a client is in at a time.
 func (x *excerpt) during(kind SpanKind, client int, at time.Duration) (found []*Span) {
-	for _, s := range x.spans {
-		if s.Client == client && s.Kind == kind && s.has(at) {
+	for s := range x.spansOf[lane{client, kind}].During(at, at) {
+		if s.has(at) {
 			found = append(found, s)
 		}
 	}
@@ -157,10 +206,10 @@ func (x *excerpt) during(kind SpanKind, client int, at time.Duration) (found []*
 
 // holders returns the clients that hold the lock of the finding, or work, at a time.
 func (x *excerpt) holders(at time.Duration) (clients []int) {
-	for _, s := range x.spans {
-		holds := s.Kind == Work || s.Kind == Hold && slices.Index(x.locks, s.First.Lock) == 0
-		if holds && s.has(at) {
-			clients = appendNew(clients, s.Client)
+	listed := map[int]bool{}
+	for s := range x.holding.During(at, at) {
+		if s.has(at) && !listed[s.Client] {
+			clients, listed[s.Client] = append(clients, s.Client), true
 		}
 	}
 	return clients
@@ -209,7 +258,7 @@ func (x *excerpt) hasFault(e *history.Event) bool {
 }
 
 func (x *excerpt) eventLines() (lines []*Line) {
-	spanOf := map[*history.Event]*Span{}
+	spanOf := make(map[*history.Event]*Span, len(x.spans))
 	for _, s := range x.spans {
 		if s.Kind == Call || s.Kind == Fault {
 			spanOf[s.First], spanOf[s.Last] = s, s
@@ -219,7 +268,7 @@ func (x *excerpt) eventLines() (lines []*Line) {
 	for i := range x.History {
 		e := &x.History[i]
 		prints := e.Op == history.OpOutput
-		if prints {
+		if prints && e.Time() <= x.to {
 			inTrace[e.Client] = lastwords.InTrace(e.Detail, inTrace[e.Client])
 		}
 		_, cited := slices.BinarySearch(x.cited, i)
@@ -279,7 +328,7 @@ func (x *excerpt) changes(e *history.Event) bool {
 	switch e.Op {
 	case history.OpWork:
 		at := e.Time()
-		return slices.ContainsFunc(x.during(Work, e.Client, at), func(s *Span) bool { return s.From == at })
+		return x.spansOf[lane{e.Client, Work}].Any(at, at, func(s *Span) bool { return s.From == at && s.has(at) })
 	case history.OpRenew, history.OpOutput, history.OpStart, history.OpExit: // a program may restart again and again
 		return false
 	}
@@ -290,15 +339,16 @@ func (x *excerpt) changes(e *history.Event) bool {
 // qualifiers returns what tells an event from others like it, in parentheses: its lock, thread, grant and token.
 func (x *excerpt) qualifiers(e *history.Event) string {
 	var words []string
-	if slices.Index(x.locks, e.Lock) > 0 {
+	if x.lockNumbers[e.Lock] > 1 {
 		words = append(words, e.Lock)
 	}
 	at := e.Time()
 	other := func(s *Span) bool {
 		next := e.Phase != history.Invoke && s.From == at // in the simulator, a call begins at the instant that the last one returns
-		return !next && s.First.Lock == e.Lock && s.First.Process != e.Process
+		return s.has(at) && !next && s.First.Lock == e.Lock && s.First.Process != e.Process
 	}
-	concurrent := slices.ContainsFunc(slices.Concat(x.during(Hold, e.Client, at), x.during(Call, e.Client, at)), other)
+	concurrent := x.processOf[e.Client] != e.Process &&
+		(x.spansOf[lane{e.Client, Hold}].Any(at, at, other) || x.spansOf[lane{e.Client, Call}].Any(at, at, other))
 	if e.Op == history.OpAcquire && concurrent {
 		words = append(words, "another thread")
 	}

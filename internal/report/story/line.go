@@ -50,6 +50,8 @@ type Line struct {
 	// repeats is the number of like lines that followed, and until the time of the last.
 	repeats int
 	until   time.Duration
+	// shape is the same for lines of one client that differ only in counters, times and fresh ids.
+	shape string
 }
 
 // LineKind says what a Line shows.
@@ -79,9 +81,31 @@ func (l *Line) essential() bool { return len(l.Cited) > 0 || l.Kind == Symptom }
 // varying matches the numbers of ids, timestamps, and other numbers except 0 and 1, which often mean no and yes.
 var varying = regexp.MustCompile(`#\d+|\bT(?:[+-][\d.]+s)?\b|\d[\d.]+|[2-9]`)
 
-// shape is the same for lines of one client that differ only in counters, times and fresh ids.
-func (l *Line) shape() string {
-	parts := []string{l.Text, l.Reply}
+// bits hides the numbers that varying leaves. In an event, they are counters too.
+var bits = strings.NewReplacer("0", "#", "1", "#")
+
+// setShapes sets the shape of each line.
+func setShapes(lines []*Line) {
+	type key struct {
+		wording string
+		message bool
+	}
+	known := map[key]string{} // most lines of a long story are repeated
+	for _, l := range lines {
+		k := key{l.wording(), l.IsMessage()}
+		if known[k] == "" {
+			known[k] = varying.ReplaceAllString(k.wording, "#")
+			if !k.message {
+				known[k] = bits.Replace(known[k])
+			}
+		}
+		l.shape = l.Who() + "\n" + known[k]
+	}
+}
+
+// wording returns the texts that decide the shape of the line.
+func (l *Line) wording() string {
+	parts := append(make([]string, 0, 4), l.Text, l.Reply)
 	if l.call != nil {
 		parts = append(parts, l.call.First.Op.String())
 	}
@@ -90,11 +114,7 @@ func (l *Line) shape() string {
 			parts = append(parts, note)
 		}
 	}
-	text := varying.ReplaceAllString(strings.Join(parts, "\n"), "#")
-	if !l.IsMessage() {
-		text = strings.NewReplacer("0", "#", "1", "#").Replace(text)
-	}
-	return l.Who() + "\n" + text
+	return strings.Join(parts, "\n")
 }
 
 // isStart reports whether a note says that a call starts.

@@ -33,23 +33,18 @@ const (
 
 // Spans pairs the events of a history. It accepts a malformed one, where a picture helps most.
 func Spans(p *history.Params, h history.Events) (all []*Span) {
-	open, end := map[int][]*Span{}, End(p, h) // by client
+	open, end := openSpans{map[subject][]*Span{}, map[int][]subject{}}, End(p, h)
 	for i := range h {
 		e := &h[i]
 		client, at := ClientOf(e), e.Time()
-		open[client] = slices.DeleteFunc(open[client], func(s *Span) bool {
-			if s.endsWith(e) {
-				s.Last, s.To = e, at
-			}
-			return s.Last != nil
-		})
+		open.endWith(e)
 		if kind := begunBy(e); kind != "" {
 			s := &Span{Kind: kind, Client: client, From: at, To: end, First: e}
 			all = append(all, s)
 			if kind == Work && p.Kind == history.KindTasks && !p.Profile.Work.Tasks.Ends {
 				s.Last, s.To = e, at
 			} else {
-				open[client] = append(open[client], s)
+				open.add(s)
 			}
 		}
 	}
@@ -61,6 +56,61 @@ func Spans(p *history.Params, h history.Events) (all []*Span) {
 		all = append(all, &Span{Kind: Work, Client: w.Client, From: w.From, To: w.To, First: unit, Last: unit})
 	}
 	return all
+}
+
+// openSpans has the spans that have not ended. One client may have very many, of which an event can end few.
+type openSpans struct {
+	bySubject map[subject][]*Span
+	// ofClient has the subjects of each client's calls and holds since its last crash.
+	ofClient map[int][]subject
+}
+
+// A subject is the process of a Call, the grant of a Hold, or else only a client.
+type subject struct {
+	client, process int
+	grant           int64
+}
+
+func subjectOf(kind SpanKind, e *history.Event) subject {
+	const none = -1
+	key := subject{ClientOf(e), none, none}
+	if kind == Call {
+		key.process = e.Process
+	} else if kind == Hold {
+		key.grant = e.Grant
+	}
+	return key
+}
+
+func (o openSpans) add(s *Span) {
+	key := subjectOf(s.Kind, s.First)
+	o.bySubject[key] = append(o.bySubject[key], s)
+	if s.Kind == Call || s.Kind == Hold {
+		o.ofClient[s.Client] = append(o.ofClient[s.Client], key)
+	}
+}
+
+// endWith ends the spans that e ends.
+func (o openSpans) endWith(e *history.Event) {
+	subjects := []subject{subjectOf(Call, e), subjectOf(Hold, e), subjectOf("", e)}
+	if e.Op == history.OpCrash {
+		subjects = append(subjects, o.ofClient[ClientOf(e)]...)
+		delete(o.ofClient, ClientOf(e))
+	}
+	for _, key := range subjects {
+		spans := o.bySubject[key]
+		rest := slices.DeleteFunc(spans, func(s *Span) bool {
+			if s.endsWith(e) {
+				s.Last, s.To = e, e.Time()
+			}
+			return s.Last != nil
+		})
+		if len(rest) > 0 {
+			o.bySubject[key] = rest
+		} else if len(spans) > 0 {
+			delete(o.bySubject, key)
+		}
+	}
 }
 
 // End returns the time at which a run ended.
@@ -118,6 +168,9 @@ func (s *Span) endsWith(e *history.Event) bool {
 	}
 	return returns && e.Process == s.First.Process && e.Lock == s.First.Lock
 }
+
+// bounds returns an interval that includes every time that s has.
+func (s *Span) bounds() (from, to time.Duration) { return min(s.From, s.To), s.To }
 
 // has reports whether s has begun and not ended at a time. Work includes the time of its last unit.
 func (s *Span) has(at time.Duration) bool {

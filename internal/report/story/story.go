@@ -38,7 +38,9 @@ func Of(f finding.Finding, limit int) Story {
 		lines = append(lines, &Line{Kind: Symptom, At: s.At, Client: s.Client, Text: "=> " + x.short.text(s.Note), order: len(x.History)})
 	}
 	slices.SortStableFunc(lines, func(a, b *Line) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.order, b.order)) })
-	lines = countRepeats(attachEvents(lines, x.slow))
+	lines = attachEvents(lines, x.slow)
+	setShapes(lines)
+	lines = countRepeats(lines)
 	leadIn := len(lines)
 	if !x.Params.Kind.IsProbe() { // in a random run, most of what came before is unrelated
 		leadIn = limit / 4
