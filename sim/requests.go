@@ -27,7 +27,7 @@ type RequestLog interface {
 // Logging does not change the run or its Hash.
 func (w *World) LogRequests(log RequestLog) {
 	w.log = log
-	w.scripted = true
+	w.scripted = w.scripted || !w.config.PassiveLog
 }
 
 // method returns the name of the method of ClientStore that made c.

@@ -33,6 +33,9 @@ type Config struct {
 	// StuckAfter is how long, in real time, one step of a task may take before
 	// Run gives up with ErrStuck. Default 10 s.
 	StuckAfter time.Duration
+	// PassiveLog promises that the log given to [World.LogRequests] ends no context. The world then need not
+	// look at the contexts of all nodes after each event.
+	PassiveLog bool
 }
 
 // LatencyConfig says how long messages take without faults.

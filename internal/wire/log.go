@@ -121,6 +121,9 @@ func (l *Log) Sent(r Request) ID {
 	if len(l.requests) == 3*kept {
 		l.requests, l.dropped = slices.Delete(l.requests, kept, 2*kept), l.dropped+kept
 	}
+	if n := len(l.requests); n == cap(l.requests) { // append alone would copy each request about five times
+		l.requests = slices.Grow(l.requests, min(n, 3*kept-n))
+	}
 	l.requests = append(l.requests, r)
 	id := ID(l.dropped + len(l.requests))
 	l.mu.Unlock()

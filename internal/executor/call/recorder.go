@@ -27,6 +27,9 @@ func (r *recorder) add(e history.Event) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.At = int64(r.now())
+	if n := len(r.history); n == cap(r.history) { // append alone would copy each event about five times
+		r.history = slices.Grow(r.history, n)
+	}
 	r.history = append(r.history, e)
 	return time.Duration(e.At)
 }

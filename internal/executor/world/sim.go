@@ -41,6 +41,7 @@ func NewSim(c Config, stuckAfter time.Duration) (_ *Sim, err error) {
 	config.Chooser = sim.NewRandom(s.Seed)
 	config.Plan = s.Plan
 	config.StuckAfter = stuckAfter
+	config.PassiveLog = c.Log == LogOutline && c.OnRequest == nil
 	// The simulator has a node for each client, and one more for the main function of Run.
 	config.Clients = s.Clients + 1
 	if c.Subject.BucketTTL {
