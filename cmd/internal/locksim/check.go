@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,13 +52,23 @@ with their stories. It uses no baseline. A history alone lacks the requests.`,
 	return cmd
 }
 
+// reportWithin is how long check goes on after an interrupt.
+const reportWithin = time.Second
+
 func runCheck(cmd *cobra.Command, path string, set []string, o outputFlags) error {
 	out, err := o.open(cmd, path)
 	if err != nil {
 		return err
 	}
 	defer out.close()
-	section, err := checkHistory(cmd.Context(), path, set)
+	// An interrupted check gets a moment to report a violation that it has found. Indexing a long history and
+	// telling its story cannot be stopped, so after that moment they are abandoned.
+	ctx := cmd.Context()
+	patience, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer giveUp(nil)
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(reportWithin, func() { giveUp(context.Cause(ctx)) }) })()
+	out.patience = patience
+	section, err := interruptible(patience, func() (report.Section, error) { return checkHistory(ctx, path, set) })
 	if err != nil {
 		return err
 	}
@@ -98,10 +109,10 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 	}
 	if r.Params.Kind.IsProbe() {
 		explore.Check(ctx, r)
+		r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	} else {
-		r.Verdict = linearizability.Check(ctx, r.Params, r.History)
+		r.Verdict, r.Coverage = linearizability.CheckWithCoverage(ctx, r.Params, r.History)
 	}
-	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	if r.Verdict.Malformed != "" {
 		return report.Section{}, fmt.Errorf("%s: %s", path, read.eventsToLines(r.Verdict.Malformed))
 	}

@@ -74,6 +74,8 @@ type output struct {
 	errs   []string          // write errors; a command may add its own before finish
 	repeat string            // see report.Section.Repeat
 	told   []finding.Finding // see report.TerminalOptions.Told
+	// patience, if not nil, ends the wait for a report that is still being put together.
+	patience context.Context
 }
 
 // sink is the destination of one machine-readable result.
@@ -164,8 +166,24 @@ func (o *output) finish(sections []report.Section) error {
 		sections[i].Repeat = o.repeat
 		o.addError(o.writeFolder(&sections[i]))
 	}
-	o.addError(report.Terminal(o.stdout, o.terminalOptions(), sections...))
+	options := o.terminalOptions()
+	text, err := o.render(func(w io.Writer) error { return report.Terminal(w, options, sections...) })
+	if err != nil {
+		return err
+	}
+	if _, err := o.stdout.Write(text); err != nil {
+		o.addError(fmt.Errorf("report: write: %w", err))
+	}
 	return o.conclude(sections)
+}
+
+// render returns what write writes, or an error as soon as o.patience has ended.
+func (o *output) render(write func(io.Writer) error) ([]byte, error) {
+	return interruptible(cmp.Or(o.patience, context.Background()), func() ([]byte, error) {
+		var b bytes.Buffer
+		err := write(&b)
+		return b.Bytes(), err
+	})
 }
 
 // finishComparison is like finish, for the sections of a comparison of stores. name is the default name of its folder.
@@ -213,7 +231,7 @@ func (o *output) conclude(sections []report.Section) error {
 func (o *output) write(sections []report.Section) {
 	for i := 0; i < len(o.sinks); {
 		s := o.sinks[i]
-		err := s.write(o.errs, sections)
+		err := o.writeTo(s, sections)
 		o.addError(err)
 		if err == nil && s.order() == 0 {
 			i++
@@ -238,15 +256,16 @@ func (s *sink) order() int {
 	return 0
 }
 
-func (s *sink) write(errs []string, sections []report.Section) error {
-	var b bytes.Buffer
-	if err := s.render(&b, errs, sections...); err != nil {
+func (o *output) writeTo(s *sink, sections []report.Section) error {
+	errs := o.errs
+	b, err := o.render(func(w io.Writer) error { return s.render(w, errs, sections...) })
+	if err != nil {
 		return fmt.Errorf("%s: %w", s.flag, err)
 	}
 	if s.file != nil {
-		return s.file.Replace(b.Bytes())
+		return s.file.Replace(b)
 	}
-	if _, err := s.stdout.Write(b.Bytes()); err != nil {
+	if _, err := s.stdout.Write(b); err != nil {
 		return fmt.Errorf("%s: %w", s.flag, err)
 	}
 	return nil
