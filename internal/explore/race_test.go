@@ -119,3 +119,17 @@ func TestAStartedCallGetsAsFarAsItCan(t *testing.T) {
 		t.Errorf("got %+v, %+v, %v", r.Outcome, r.Verdict.Symptoms, err)
 	}
 }
+
+func TestTheCostOfARaceGrowsLinearly(t *testing.T) {
+	allocations := func(turns int) float64 {
+		return testing.AllocsPerRun(1, func() {
+			r, err := simulateRace(t, "reference", strings.Repeat("A acquire; B try -> refused; A release;", turns), 0)
+			if err != nil || r.Outcome.Status != executor.ProbeOK {
+				t.Fatalf("got %+v and %v", r, err)
+			}
+		})
+	}
+	if few, many := allocations(10), allocations(100); many > 12*few {
+		t.Errorf("10 turns take %.0f allocations, and 100 take %.0f", few, many)
+	}
+}

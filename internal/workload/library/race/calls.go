@@ -98,7 +98,7 @@ func (p *player) begin(t *thread, s racefile.Step) error {
 	if s.Verb.Acquires() {
 		t.last.Acquisition = p.Start(s.Client, p.lock(s.Lock), subject.Options{Try: s.Verb == racefile.Try, Shared: s.Shared})
 		t.acquires = append(t.acquires, t.last.Acquisition)
-		p.all = append(p.all, t.last.Acquisition)
+		p.all, p.recent = append(p.all, t.last.Acquisition), append(p.recent, t.last.Acquisition)
 		return nil
 	}
 	for _, a := range slices.Backward(t.acquires) {

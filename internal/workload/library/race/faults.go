@@ -20,9 +20,9 @@ import (
 // An injection is the state of the fault of one step. It is armed, then fires, and then ends.
 type injection struct {
 	fault.Fault
-	armedAt, firedAt    time.Duration
-	armed, fired, ended bool
-	// end ends the fault, and err says why it could not be injected. One is set soon after armed.
+	armedAt, firedAt time.Duration
+	fired, ended     bool
+	// end ends the fault, and err says why it could not be injected. One is set soon after it is armed.
 	end func() error
 	err error
 }
@@ -62,7 +62,10 @@ func (p *player) armDue(j int) error {
 func (p *player) arm(i int) {
 	in := &p.faults[i]
 	f := p.race.Steps[i].FaultIn(p.scenario.TTL.D())
-	p.update(func() { in.Fault, in.armed, in.armedAt = f, true, p.Now() })
+	p.update(func() {
+		in.Fault, in.armedAt = f, p.Now()
+		p.armed = append(p.armed, i)
+	})
 	end, err := p.Inject(f, func() {
 		for _, next := range p.watchers(i, true) {
 			p.arm(next)
@@ -91,7 +94,7 @@ func (p *player) state(i int) injection {
 func (p *player) anyFault(is func(*injection) bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.faults, func(in injection) bool { return in.fired && is(&in) })
+	return slices.ContainsFunc(p.armed, func(i int) bool { return p.faults[i].fired && is(&p.faults[i]) })
 }
 
 // wasHit reports whether a fault has hit the client.
@@ -108,7 +111,7 @@ func (p *player) isHeldUp(client int) bool {
 func (p *player) isWatched(client int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.faults, func(in injection) bool { return in.armed && !in.fired && in.hits(client) })
+	return slices.ContainsFunc(p.armed, func(i int) bool { return !p.faults[i].fired && p.faults[i].hits(client) })
 }
 
 // inject plays the step with index i, which is of the kind racefile.Inject. It waits until the fault has fired.
@@ -210,7 +213,11 @@ func (p *player) endFault(i int) error {
 // endLosses ends each fault that has lost one message, once its client has reached the server again. Until
 // then the connection must stay silent, and ending the fault could reset it.
 func (p *player) endLosses() {
-	for i, s := range p.race.Steps {
+	p.mu.Lock()
+	armed := p.armed // it only grows
+	p.mu.Unlock()
+	for _, i := range armed {
+		s := &p.race.Steps[i]
 		loses := s.Fault.Effect == fault.LoseRequest || s.Fault.Effect == fault.LoseReply
 		if !loses || s.Fault.Every {
 			continue

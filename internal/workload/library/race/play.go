@@ -83,7 +83,9 @@ type player struct {
 	locks map[string]string
 	inUse []string
 	// all has every acquire, in the order in which they began.
-	all     []*executor.Acquisition
+	all []*executor.Acquisition
+	// recent has those that may still matter to a query; see forgetDone.
+	recent  []*executor.Acquisition
 	threads map[racefile.Thread]*thread
 	queries executor.Queries
 	// cold has the clients that have restarted, and have not connected since.
@@ -92,6 +94,9 @@ type player struct {
 	mu sync.Mutex
 	// faults has the state of the fault of each step, by the index of the step.
 	faults []injection
+	// armed has the indexes of the faults that have been armed. Conditions are tested after every event, so
+	// they must not look at all steps.
+	armed []int
 }
 
 // runSpec returns the world that the race needs, without a generator.
@@ -217,11 +222,22 @@ func (p *player) watch(left func() time.Duration, done func() bool) bool {
 // query asks the holders whose answers matter. It leaves out a client for one of whose requests a step is
 // waiting, because the question may send a request, which the step would take for its own.
 func (p *player) query() {
-	free := slices.DeleteFunc(slices.Clone(p.all), func(a *executor.Acquisition) bool {
+	p.forgetDone()
+	free := slices.DeleteFunc(slices.Clone(p.recent), func(a *executor.Acquisition) bool {
 		s := a.Status()
 		return s.State == executor.Holding && p.isWatched(s.Client)
 	})
 	p.queries.Ask(p.Now(), free, p.anyFault(func(*injection) bool { return true }), p.wasHit)
+}
+
+// forgetDone drops acquires from p.recent, so that a query does not get slower with each step. One that has
+// ended matters only if it was granted, and may so have overtaken another that has not ended.
+func (p *player) forgetDone() {
+	open := slices.ContainsFunc(p.recent, func(a *executor.Acquisition) bool { return a.Status().State != executor.Done })
+	p.recent = slices.DeleteFunc(p.recent, func(a *executor.Acquisition) bool {
+		s := a.Status()
+		return s.State == executor.Done && (!open || s.Granted == 0)
+	})
 }
 
 // askAll makes a regular query now, and leaves the holders a moment in which to answer.
