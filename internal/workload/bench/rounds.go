@@ -109,16 +109,23 @@ func (p *comparison) enter(ctx context.Context, round int, waiting []*contender,
 	}
 	return p.run(ctx, t, n, conditions{p.c.Faults}.skewed(n), func(s *session) error {
 		a := &acquirer{session: s, samples: p.c.roundSamples(), duration: p.c.roundDuration()}
-		if err := cmp.Or(s.supported(p.c.Faults...), a.warmUp(roundWarmUp)); err != nil {
+		if err := cmp.Or(s.supported(p.c.Faults...), a.warmUp(p.c.roundWarmUp())); err != nil {
 			return err
 		}
 		return p.enter(ctx, round, waiting[1:], append(running, entrant{a, waiting[0]}))
 	})
 }
 
-// roundWarmUp is the number of acquires and releases after which the warm-up of a round ends early. Clients that
-// are slow at first, as in a JVM, get most of warmUpTime, and fast ones do not make each round long.
-const roundWarmUp = 150
+// roundWarmUp returns the number of acquires and releases after which the warm-up of a round ends early. Clients
+// that are slow at first, as in a JVM, get most of warmUpTime, and fast ones do not make each round long. A gate
+// has less, because two versions of one program are equally cold, and its time is better spent on more rounds.
+func (c PeersConfig) roundWarmUp() int {
+	const usual, inGate = 150, 30
+	if c.MaxRegression > 0 {
+		return inGate
+	}
+	return usual
+}
 
 // measureCases adds a round to each track of the entrants, apart from that of failovers.
 func (p *comparison) measureCases(all []entrant) error {
