@@ -40,11 +40,11 @@
 - name: probe/fast-forward
   size: 30
   unit: s of lease
-  programs: [locksim, lockrun]
+  programs: [locksim, python3]
   backend: redis
   run: >-
     locksim probe --backend redis --fast-forward --ttl "$N"s --work '^tick' --only leader/0/crash
-    -- lockrun --backend redis --lock {lock} --ttl {ttl}s -- sh -c "while echo tick; do sleep $(($N / 10)); done"
+    -- python3 "$DATA/leased.py" {ttl}
 
 - name: replay/race
   size: 50
@@ -109,7 +109,7 @@
 # The kits run the adapter that locksim init writes, with the commands that it prints.
 - &kit
   name: kit/python
-  size: 50
+  size: 20
   unit: turns
   programs: [locksim, python3]
   prepare: locksim init python . && sh "$DATA/turns.sh" $N >turns.race
