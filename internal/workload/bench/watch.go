@@ -38,7 +38,7 @@ func (f *failer) watch(span, limit time.Duration, t *tally) error {
 	err := f.runPairs(f.c.Parallel, limit, t, func(b *batch, waiter int) error {
 		began := f.Now()
 		b.harmed = true
-		rate := b.pairRate(waiter, min(span/2, countedTTLs*f.TTL))
+		rate := b.pairRate(waiter, min(span-f.PollEvery, countedTTLs*f.TTL))
 		f.Sleep(began + span - f.Now())
 		until := f.Now()
 		// If the run has been stopped, the holder cannot say whether it has the lock. Then only the waiter's grant counts.
