@@ -66,6 +66,8 @@ type Step struct {
 	Limit time.Duration
 	// Left is the expected length of this step and all that follow, or 0 if there is no new estimate.
 	Left time.Duration
+	// started is set in the step with which a part of Failover says that its server and clients are running.
+	started bool
 }
 
 // rowStep returns the step that measures row i of n. The time limit of each row may be 0, for none.

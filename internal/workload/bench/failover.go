@@ -152,6 +152,7 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 	c.Samples = cmp.Or(c.Samples, DefaultFailures)
 	c.Parallel = cmp.Or(c.Parallel, min(DefaultParallel, c.Samples))
 	return b.run(ctx, c.Target, 2*c.Parallel, all.skewed(2*c.Parallel), func(s *session) error {
+		c.progress(Step{Text: "whether the lock renews its leases", started: true})
 		var calibration tally
 		f, err := newFailer(s, c, &calibration)
 		if err != nil {

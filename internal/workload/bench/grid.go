@@ -120,19 +120,28 @@ func (b *benchmark) measureParts(ctx context.Context, c FailoverConfig) error {
 			break
 		}
 		own := c
-		own.Progress = func(s Step) { progress.update(i, s) }
+		starting, started := context.WithCancel(running)
+		own.Progress = func(s Step) {
+			if s.started {
+				started()
+			}
+			progress.update(i, s)
+		}
 		if c.Lab == nil && c.sharesServer() {
 			labs[p.ttl] = cmp.Or(labs[p.ttl], &executor.Lab{Backends: c.Backends})
 			own.Lab = labs[p.ttl]
 		}
 		all.Go(func() {
 			defer func() { <-places }()
+			defer started()
 			var err error
 			if results[i], err = own.measurePart(running, i); err != nil {
 				stop(err)
 			}
 			progress.finish(i)
 		})
+		// To start a server and clients takes much CPU time. If all did so at once, a short lease could not be had in time.
+		<-starting.Done()
 	}
 	all.Wait()
 	err := context.Cause(running)
@@ -148,7 +157,7 @@ func (c FailoverConfig) measurePart(ctx context.Context, i int) (*result.Result,
 	if c.Remote == nil {
 		return FailoverPart(ctx, c, i)
 	}
-	c.progress(Step{Text: "skipping idle time"})
+	c.progress(Step{Text: "skipping idle time", started: true})
 	return c.Remote.Measure(ctx, i)
 }
 
