@@ -104,11 +104,12 @@ func (s *session) storeFailover(holders []int, waiter int, t *tally) (lost bool,
 func (s *session) throughElection(batches []*batch, t *tally) (lost bool, err error) {
 	defer s.startStopwatch(t)()
 	s.Sleep(s.Random(s.RenewEvery))
+	// The outage counts from here, because the fault of a pair of servers returns only when it has promoted the second.
+	began := s.Now()
 	restore, err := s.inject(fault.Fault{Effect: fault.StoreFailover, Target: fault.Store}, nil)
 	if err != nil {
 		return false, err
 	}
-	began := s.Now()
 	var tries []*executor.Acquisition
 	var locks []string
 	granted := func() bool { return slices.ContainsFunc(tries, (*executor.Acquisition).Granted) }
