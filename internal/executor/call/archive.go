@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 )
 
@@ -19,16 +18,16 @@ type archive struct {
 	byLock map[string][]entry
 	// common has the events that name no lock, such as crashes, sorted by time.
 	common []entry
-	// began has the first event of each fault. Both events of a fault point to the same value.
-	began map[*fault.Fault]entry
-	// active lists the faults that have begun and not ended.
-	active []*fault.Fault
+	// active has the beginning of each fault that has not ended.
+	active []entry
 }
 
 // An entry is an event with its place in the order of recording, which decides between events with the same time.
 type entry struct {
 	history.Event
 	place int
+	// began is the beginning of the fault that this event ends, or nil.
+	began *entry
 }
 
 func compareEntries(a, b entry) int {
@@ -38,25 +37,26 @@ func compareEntries(a, b entry) int {
 // file adds the events h, which are in the order of recording.
 func (a *archive) file(h history.Events) {
 	if a.byLock == nil {
-		a.byLock, a.began = map[string][]entry{}, map[*fault.Fault]entry{}
+		a.byLock = map[string][]entry{}
 	}
 	for _, event := range h {
 		a.filed++
-		e := entry{event, a.filed}
+		e := entry{Event: event, place: a.filed}
 		if e.Lock != "" {
 			a.byLock[e.Lock] = append(a.byLock[e.Lock], e)
 			continue
 		}
-		i, _ := slices.BinarySearchFunc(a.common, e, compareEntries) // nearly always the end
-		a.common = slices.Insert(a.common, i, e)
-		switch {
+		// Both events of a fault point to the same value.
+		switch i := slices.IndexFunc(a.active, func(x entry) bool { return x.Fault == e.Fault }); {
 		case e.Op != history.OpFault:
 		case e.Phase == history.Invoke:
-			a.began[e.Fault] = e
-			a.active = append(a.active, e.Fault)
-		default:
-			a.active = slices.DeleteFunc(a.active, func(f *fault.Fault) bool { return f == e.Fault })
+			a.active = append(a.active, e)
+		case i >= 0:
+			e.began = new(a.active[i])
+			a.active = slices.Delete(a.active, i, i+1)
 		}
+		i, _ := slices.BinarySearchFunc(a.common, e, compareEntries) // nearly always the end
+		a.common = slices.Insert(a.common, i, e)
 	}
 }
 
@@ -64,17 +64,13 @@ func (a *archive) file(h history.Events) {
 // was active at that time.
 func (a *archive) commonSince(from int64) (entries []entry) {
 	i, _ := slices.BinarySearchFunc(a.common, entry{At: from}, compareEntries)
-	faults := slices.Clone(a.active)
+	entries = slices.Clone(a.active)
 	for _, e := range a.common[i:] {
-		if e.Op == history.OpFault && e.Phase != history.Invoke {
-			faults = append(faults, e.Fault)
+		if e.began != nil {
+			entries = append(entries, *e.began)
 		}
 	}
-	for _, f := range faults {
-		if e, ok := a.began[f]; ok && e.At < from {
-			entries = append(entries, e)
-		}
-	}
+	entries = slices.DeleteFunc(entries, func(e entry) bool { return e.At >= from })
 	return append(entries, a.common[i:]...)
 }
 
