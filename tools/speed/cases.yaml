@@ -131,13 +131,14 @@
   run: locksim replay turns.race --backend none --subject exec:bin/mylock
 
 # Package lock, beside the usual lock of its store where we have an adapter for that in Go.
+# A comparison under contention takes minutes for each store, so that is left to results/make.sh.
 - &peers
   name: lock/nats
   backend: nats
   size: 20
   unit: samples a row
   programs: [lockbench, lockproof-full]
-  run: lockbench peers --backend $BACKEND --cases uncontended,hand-off --samples $N
+  run: lockbench peers --backend $BACKEND --cases uncontended --samples $N
   quote: true
 - {<<: *peers, name: lock/redis, backend: redis}
 - {<<: *peers, name: lock/postgres, backend: postgres}
@@ -150,12 +151,12 @@
     cp "$ROOT/adapters/libraries/client-go/main.go" client-go
     go -C client-go get k8s.io/client-go@"$(go -C "$ROOT" list -m -f '{{.Version}}' k8s.io/client-go)"
     go -C client-go build -mod=mod -o adapter main.go
-  run: lockbench peers --backend kubernetes --subject 'exec:client-go/adapter --defaults' --cases uncontended,hand-off --samples $N
+  run: lockbench peers --backend kubernetes --subject 'exec:client-go/adapter --defaults' --cases uncontended --samples $N
 - &alone
   <<: *peers
   name: lock/dynamodb
   backend: dynamodb
-  run: lockbench acquire --backend $BACKEND --cases uncontended,hand-off --samples $N
+  run: lockbench acquire --backend $BACKEND --cases uncontended --samples $N
   quote: false
 - {<<: *alone, name: lock/mongodb, backend: mongodb}
 - {<<: *alone, name: lock/firestore, backend: docstore-firestore}
