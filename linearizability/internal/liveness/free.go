@@ -147,7 +147,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 
 	// A recent call that failed or was canceled may have left a lease behind. Ignore a repeated
 	// release, which the loop above has judged already. It may fail just because the lease is gone.
-	inDoubt := p.CallsByTime().Any(expired, at, func(k *index.Call) bool {
+	inDoubt := troubledCalls(p).Any(expired, at, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, clearedAt[k.Client])
 		return unknown && recent && k.Op != history.OpRepeat && closeOf(p, k) == nil
@@ -174,6 +174,15 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		since = max(since, f.To)
 	}
 	return how, since
+}
+
+// troubledCalls returns the calls that failed or were canceled.
+func troubledCalls(p *timeline.Pass) intervals.Index[*index.Call] {
+	type key struct{}
+	return timeline.Remember(p.Facts, key{}, func() intervals.Index[*index.Call] {
+		smooth := func(k *index.Call) bool { return !k.Failed() && k.Canceled == index.Never }
+		return intervals.New(slices.DeleteFunc(slices.Clone(p.Calls), smooth), (*index.Call).Ends)
+	})
 }
 
 // recoveredAt returns the time from which f can no longer make a request fail.
@@ -211,7 +220,7 @@ func leavesNothing(p *timeline.Pass, h *index.Hold, release *index.Call) bool {
 	}
 	// The library may still be working on a call that was canceled. And a call that failed after the
 	// acquire began may have left something that the grant does not rule out, such as a place in a queue.
-	return !p.CallsByTime().Any(h.Acquire.From-p.Expiry, release.From, func(k *index.Call) bool {
+	return !troubledCalls(p).Any(h.Acquire.From-p.Expiry, release.From, func(k *index.Call) bool {
 		canceled := k.Canceled < release.From && k.To > h.Acquire.From-p.Expiry
 		failed := k.Failed() && k.To > h.Acquire.From && k.From < release.From
 		return k.Client == h.Client && k.Lock == h.Lock && (canceled || failed)

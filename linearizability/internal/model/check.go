@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 	"sort"
@@ -63,7 +64,7 @@ func searchWindow(ctx context.Context, m Model, window []*Hold) answer {
 // firstConflict asks about each window of the holds, until one has a conflict.
 func firstConflict(ctx context.Context, holds []*Hold, ask func(window []*Hold) answer) ([]*Hold, error) {
 	var undecided error
-	for _, window := range splitIntoWindows(withoutImpliedReports(holds)) {
+	for window := range splitIntoWindows(withoutImpliedReports(holds)) {
 		a := ask(window)
 		if a.conflict != nil {
 			return slices.Clone(a.conflict), nil
@@ -140,7 +141,7 @@ func withoutImpliedReports(holds []*Hold) []*Hold {
 // A conflict in a window is also a conflict among all holds. Leaving out a hold only leaves the lock
 // free for longer, which cannot make a grant illegal. It could make a report look wrong, so a window
 // keeps the holds that may explain its reports.
-func splitIntoWindows(holds []*Hold) (all [][]*Hold) {
+func splitIntoWindows(holds []*Hold) iter.Seq[[]*Hold] {
 	holds = slices.Clone(holds)
 	slices.SortStableFunc(holds, byPosition)
 	chunks := slices.Collect(slices.Chunk(holds, windowSize))
@@ -159,14 +160,16 @@ func splitIntoWindows(holds []*Hold) (all [][]*Hold) {
 		}
 		begins[i] = begin
 	}
-	// Carry the holds that still matter from each window into the next.
-	var earlier []*Hold
-	for i, chunk := range chunks {
-		earlier = relevantAt(earlier, begins[i])
-		all = append(all, slices.Concat(earlier, chunk))
-		earlier = all[i]
+	// Carry the holds that still matter from each window into the next. After a conflict that may be all
+	// of them, so make a window only when it is needed.
+	return func(yield func([]*Hold) bool) {
+		var window []*Hold
+		for i, chunk := range chunks {
+			if window = slices.Concat(relevantAt(window, begins[i]), chunk); !yield(window) {
+				return
+			}
+		}
 	}
-	return all
 }
 
 // position returns the time by which h is sorted, and so assigned to a window. For a grant or a

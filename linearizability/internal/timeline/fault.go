@@ -3,6 +3,7 @@ package timeline
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -140,10 +141,11 @@ func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope
 // example, c0 has already waited for too long when a fault begins, and gets the lock soon after the
 // fault has healed. At the end of s, the wait would seem short.
 func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
-	for f := range t.FaultsByTime.During(s.From, s.To) {
-		if s.From < f.From {
-			all = append(all, f.From-1)
+	for _, f := range t.Faults[sort.Search(len(t.Faults), func(i int) bool { return t.Faults[i].From > s.From }):] {
+		if f.From > s.To {
+			break
 		}
+		all = append(all, f.From-1)
 	}
 	return append(all, s.To)
 }
@@ -244,14 +246,15 @@ func (t *Timeline) appendFelt(all []Fault, f Fault, client int, longer time.Dura
 	return all
 }
 
-// feltBy returns faultsAsFelt(client, 0), for a search by time.
+// feltBy returns faultsAsFelt(client, 0), for a search by time. It leaves out the faults that end a process,
+// which hold up no message, and may last for the rest of the run.
 func (t *Timeline) feltBy(client int) intervals.Index[Fault] {
 	type key struct {
 		client  int
 		session bool // see WithoutGuessedSession
 	}
 	return Remember(t.Facts, key{client, t.Profile.Session}, func() intervals.Index[Fault] {
-		return intervals.New(t.faultsAsFelt(client, 0), Fault.Ends)
+		return intervals.New(slices.DeleteFunc(t.faultsAsFelt(client, 0), func(f Fault) bool { return f.Impact() == fault.Kills }), Fault.Ends)
 	})
 }
 
