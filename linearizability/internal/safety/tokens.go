@@ -117,11 +117,12 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 		begins[i] = min(begins[i+1], g.Acquire.To)
 	}
 	// The loop below visits each grant g in that order, and keeps these variables up to date.
-	var latest *index.Grant // of the grants with a smaller token than g, the last to be requested
-	var writer *index.Grant // of the writers visited so far, the one with the greatest token
-	var rivals []fencedHold // of the holds visited so far, those that may still cause a contradiction
-	equal := 0              // the index of the first grant that has the same token as g
-	kept := 0               // the number of rivals after the last were dropped
+	var latest *index.Grant     // of the grants with a smaller token than g, the last to be requested
+	var writer *index.Grant     // of the writers visited so far, the one with the greatest token
+	var rivals []fencedHold     // of the holds visited so far, those that may still cause a contradiction
+	equal := 0                  // the index of the first grant that has the same token as g
+	kept := 0                   // the number of rivals after the last were dropped
+	var lastBegun time.Duration // the latest start of a rival
 	for i, g := range grants {
 		for ; grants[equal].Token < g.Token; equal++ {
 			if latest == nil || grants[equal].Sent > latest.Sent {
@@ -142,7 +143,14 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 			h := newFenced(p, g)
 			// If both kinds of evidence give a symptom, prefer a StaleToken, because it shows the harm: a
 			// resource would accept a stale holder.
-			if other := againstHolds(p, h, rivals); other != nil && (s == nil || other.Kind == verdict.StaleToken) {
+			// A hold with a lower token contradicts h only if it came later. That saves a scan of all rivals
+			// for each grant of a lock that is never released.
+			suspects := rivals
+			if equal == i && lastBegun < min(h.over, h.Acquire.To) {
+				suspects = nil
+			}
+			lastBegun = max(lastBegun, h.From)
+			if other := againstHolds(p, h, suspects); other != nil && (s == nil || other.Kind == verdict.StaleToken) {
 				s = other
 			}
 			rivals = append(rivals, h)
