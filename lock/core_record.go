@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"maps"
@@ -128,11 +129,10 @@ func decodeRecord(value []byte) (record, error) {
 
 // unmarshalRecord decodes value and keeps its unknown fields. Most records have none, and take one pass.
 func unmarshalRecord(value []byte) (r record, err error) {
-	strict := json.NewDecoder(bytes.NewReader(value))
-	strict.DisallowUnknownFields()
-	if strict.Decode(&r) == nil && len(bytes.TrimSpace(value[strict.InputOffset():])) == 0 {
+	if jsonv2.Unmarshal(value, &r, jsonv2.RejectUnknownMembers(true)) == nil {
 		return r, nil
 	}
+	r = record{}
 	err = cmp.Or(json.Unmarshal(value, &r), json.Unmarshal(value, &r.unknown))
 	maps.DeleteFunc(r.unknown, func(name string, _ json.RawMessage) bool { // Unmarshal ignores case
 		return slices.ContainsFunc(knownFields[:], func(known string) bool { return strings.EqualFold(name, known) })
