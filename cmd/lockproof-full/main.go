@@ -12,7 +12,6 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/cmd/internal/lockbench"
 	"github.com/lockproof/lockproof/cmd/internal/locksim"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
@@ -59,8 +58,6 @@ func run(args []string) int {
 		return locksim.Main(args[1:])
 	case "lockbench":
 		return lockbench.Main(args[1:])
-	case clientcmd.Name, "sweep": // how those start their own child processes
-		return locksim.Main(args)
 	case "adapter":
 		l, err := libraries.Find(args[len(args)-1])
 		if err == nil {
@@ -74,6 +71,9 @@ func run(args []string) int {
 		fmt.Print(usage)
 		return report.ExitOK
 	default:
+		if locksim.HasCommand(args[0]) { // locksim starts its child processes with its own path and a command
+			return locksim.Main(args)
+		}
 		fmt.Fprintf(os.Stderr, "%s: unknown command %q; see %[1]s --help\n", lookup.Full, args[0])
 	}
 	return report.ExitCannotRun

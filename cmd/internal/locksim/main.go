@@ -4,6 +4,7 @@ package locksim
 
 import (
 	"runtime"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -29,6 +30,11 @@ func Main(args []string) int {
 	// A dependency links in the heap profiler, which then samples allocations that nobody looks at.
 	runtime.MemProfileRate = 0
 	return cli.Main(rootCommand(), args)
+}
+
+// HasCommand reports whether locksim has a command with the given name, which may be hidden.
+func HasCommand(name string) bool {
+	return slices.ContainsFunc(rootCommand().Commands(), func(c *cobra.Command) bool { return c.Name() == name })
 }
 
 func rootCommand() *cobra.Command {
