@@ -20,7 +20,7 @@ const raceVariable = "LOCKPROOF_LOCKTEST_RACE"
 
 // badRaces has files that must fail a correct lock, and what the output must say.
 var badRaces = map[string]struct{ text, want string }{
-	"mistake":     {"A acquire\n\nB aquire\n", `x.race:3: "B aquire" unknown call "aquire" (did you mean "acquire"?)`},
+	"mistake":     {"A acquire\n\nB acqire\n", `x.race:3: "B acqire" unknown call "acqire" (did you mean "acquire"?)`},
 	"empty":       {"# nothing\n", "x.race: no client asks for the lock"},
 	"huge":        {strings.Repeat("A try\n", 20000), "x.race is larger than 65536 bytes"},
 	"unreached":   {"A start acquire\nhold A Nonsense\n", "line 2 (hold A Nonsense) was never reached"},

@@ -178,7 +178,7 @@ func (e *engine) playOpen(ctx context.Context, all ...*retelling) {
 	limit := history.Forever
 	if !e.simulated() {
 		limit = e.raceLimit()
-		defer time.AfterFunc(limit, func() { cancel(tooLong(limit)) }).Stop()
+		defer time.AfterFunc(limit, func() { cancel(tooLongError(limit)) }).Stop()
 	}
 	for _, t := range all {
 		for _, a := range t.open() {
@@ -196,7 +196,7 @@ func (e *engine) playOpen(ctx context.Context, all ...*retelling) {
 		}
 	}
 	if slices.ContainsFunc(all, isOpen) {
-		cancel(tooLong(limit))
+		cancel(tooLongError(limit))
 	}
 }
 
@@ -225,16 +225,16 @@ func (e *engine) shorten(ctx context.Context, t *retelling) {
 	})
 }
 
-// A tooLong is the time for which the races may delay the end of a run, as the reason why they were stopped.
-type tooLong time.Duration
+// A tooLongError is the time for which the races may delay the end of a run, as the reason why they were stopped.
+type tooLongError time.Duration
 
-func (limit tooLong) Error() string {
+func (limit tooLongError) Error() string {
 	return "playing it would have delayed the result by more than " + humanize.Duration(time.Duration(limit))
 }
 
 // raceOf returns the file that t has found for a finding with the given title, or else why there is none.
 func (e *engine) raceOf(t *retelling, title string) (race, noRace string) {
-	_, late := errors.AsType[tooLong](e.racesEnded)
+	_, late := errors.AsType[tooLongError](e.racesEnded)
 	switch best, decided := t.best(), len(t.open()) == 0; {
 	case best != nil:
 		return best.File(title, *best.symptom), ""

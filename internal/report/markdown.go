@@ -32,7 +32,7 @@ func (v *view) sampleFindings() []*entry {
 			others = append(others, e)
 		}
 	}
-	all := append(failing, others...)
+	all := slices.Concat(failing, others)
 	return all[:min(len(all), maxStories)]
 }
 

@@ -72,7 +72,7 @@ func TestTableSaysHowEachCaseEnded(t *testing.T) {
 }
 
 func TestOnlyTheMarkedPlaceOfThePageChanges(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("../..", pagePath))
+	page, err := os.ReadFile(filepath.Join("..", "..", pagePath))
 	if err != nil {
 		t.Fatal(err)
 	}

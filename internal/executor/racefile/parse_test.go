@@ -84,7 +84,7 @@ func TestFaults(t *testing.T) {
 
 func TestMistakesGetTheirLineAndTheValidWords(t *testing.T) {
 	for steps, want := range map[string]string{
-		"A aquire":                        `(did you mean "acquire"?); valid here: acquire, try, release`,
+		"A acqire":                        `(did you mean "acquire"?); valid here: acquire, try, release`,
 		"A":                               "the call is missing; valid here: acquire",
 		"B try -> denied":                 "valid here: granted, refused, error",
 		"A release -> refused":            "valid here: ok, lost, error",
