@@ -117,12 +117,9 @@ func checkStuck(p *timeline.Pass, d *demand, bound time.Duration) bool {
 //
 // newcomer is the acquire that decides the question, or nil if nobody asked anew.
 func askedAnew(p *timeline.Pass, d *demand, free time.Duration, late index.Span) (newcomer *index.Call, stuck bool) {
-	// A client that asks just after the wait has ended counts too, unless a fault comes between. Otherwise
-	// the answer would depend on whether the run ends there; see asksUntil.
-	until := p.TimesToCheck(index.Span{From: late.To, To: late.To + promptly(p)})[0]
 	for _, k := range p.Index.ByName[d.last.Lock].Acquires {
 		switch {
-		case k.From < free || k.From > until || failedByItself(p, k):
+		case k.From < free || k.From > late.To || failedByItself(p, k):
 		case k.Succeeded() && k.Client != d.last.Client && d.From <= k.From && k.To <= d.To && p.Running(k.From, k.To) <= p.Expiry:
 			return k, false
 		// An earlier refusal proves nothing, because the last holder's lease may not have expired yet.
