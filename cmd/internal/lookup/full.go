@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"go/build"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -89,7 +88,11 @@ func HandOver(ctx context.Context, what string) error {
 var FullDirs = func() []string {
 	self, _ := os.Executable() // if that fails, the first is PATH too
 	dirs := []string{filepath.Dir(self), "", os.Getenv("GOBIN")}
-	for _, dir := range filepath.SplitList(build.Default.GOPATH) {
+	paths := filepath.SplitList(os.Getenv("GOPATH"))
+	if home, err := os.UserHomeDir(); len(paths) == 0 && err == nil {
+		paths = []string{filepath.Join(home, "go")}
+	}
+	for _, dir := range paths {
 		dirs = append(dirs, filepath.Join(dir, "bin"))
 	}
 	return dirs
