@@ -166,4 +166,5 @@
   size: 10
   unit: jobs in a row
   programs: [lockrun]
+  prepare: mkdir locks
   run: sh -ec 'for _ in $(seq $N); do lockrun --backend file --namespace locks --lock job -- true; done'
