@@ -86,8 +86,10 @@ the death of the store's leader.
 For the reference lock, the advice also holds for an election and lockrun.
 With --renew it is for the lock alone, which can then survive longer.
 
-Tune measures a ttl of 2s, predicts which one meets the needs, and measures that
-too. A setting takes about nine times its ttl, and the final trial three.
+Tune first measures a short ttl: 2s, or more on a slow network or with a long
+--renew. It predicts which one meets the needs, and measures that too. Among the
+settings within --max-failover, it prefers the one that survives the longest
+outage. A setting takes about nine times its ttl, and the final trial three.
 With --survive, the final trial repeats each outage 30 times and takes 45 ttl.
 
 After --, an unmodified program with a leader runs as replicas, as in locksim
@@ -123,7 +125,7 @@ is checked. Clock skew is not tried.`,
 	fl := cmd.Flags()
 	f.register(fl)
 	f.registerSubject(fl)
-	faults.register(fl, fault.Latency, fault.Jitter, fault.PacketLoss)
+	faults.registerSingle(fl, fault.Latency, fault.Jitter, fault.PacketLoss)
 	f.registerApplication(fl, "task", "done", "delivery", "exclusive", "longest-task", "max-clock-skew")
 	fl.DurationVar(&c.Needs.MaxFailover, "max-failover", 0,
 		fmt.Sprintf("longest acceptable failover (default %s, without --survive and --ttl)", bench.DefaultMaxFailover))

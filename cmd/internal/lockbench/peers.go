@@ -26,10 +26,11 @@ A single subject is rated against the reference lock, and so are the backend's
 usual libraries if you name none. Libraries that serve their waiters in order,
 as etcd's Mutex does, are rated against reference/fair, since order has a price.
 
-With --max-regression, it exits with 1 if a time or a number of requests is
-worse than the first subject's by more than that, and with 2 if the noise is too
-great to say. It then measures only the acquire and the release of a free lock,
-unless you give --cases, and takes more rounds while the answer is open.`
+--max-regression needs two subjects or more, with the old version first. Peers
+then exits with 1 if a time or a number of requests is worse than the first
+subject's by more than that, and with 2 if the noise is too great to say. It
+measures only the acquire and the release of a free lock, unless you give
+--cases, and takes more rounds while the answer is open.`
 
 func peersCommand() *cobra.Command {
 	f := targetFlags{defaults: true}
@@ -49,6 +50,9 @@ func peersCommand() *cobra.Command {
 			c.Faults, err = faults.one(cmd)
 			if err := cmp.Or(err, cli.Positive(cmd, "ttl", "renew", "clients", "samples"), lookup.CheckBackend(f.backend)); err != nil {
 				return err
+			}
+			if c.MaxRegression > 0 && len(names) < 2 {
+				return errors.New("--max-regression needs at least two subjects: give --subject for the old version, and then for the new one")
 			}
 			f.subject, f.peers = choosePeers(f.backend, names)
 			if len(f.peers) > 1 && isReference(f.subject) && !f.hasStore() {
@@ -71,7 +75,7 @@ func peersCommand() *cobra.Command {
 	fl := cmd.Flags()
 	f.register(fl)
 	f.registerLease(fl)
-	faults.register(fl, bench.Conditions()...)
+	faults.registerSingle(fl, bench.Conditions()...)
 	fl.StringArrayVar(&names, "subject", nil, "lock to compare, may be repeated: "+subjectUsage+" (default: the built-in peers of the backend)")
 	fl.Var(&percentage{fraction: &c.MaxRegression}, "max-regression", "fail if a subject is worse than the first by more than this, such as 10%")
 	listVar(fl, &c.Cases, word[bench.Case], "cases", "what to measure: uncontended, release, hand-off, burst, failover (default all but release)")

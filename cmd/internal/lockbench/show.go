@@ -2,7 +2,9 @@ package lockbench
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -16,18 +18,22 @@ func showCommand() *cobra.Command {
 	var dir string
 	var verbose bool
 	cmd := &cobra.Command{
-		Use:   "show RESULT.json",
+		Use:   "show DIR|RESULT.json",
 		Short: "Print a result file, or render it as HTML and SVG",
-		Long:  "Show prints a result file, and exits with the code of the run that wrote it.",
-		Example: `  lockbench show result.json
+		Long:  "Show prints a result, given its folder or its JSON file, and exits with the code\nof the run that wrote it.",
+		Example: `  lockbench show runs/failover-nats
   lockbench show result.json --out report`,
-		Args: cli.Args("RESULT.json"),
+		Args: cli.Args("RESULT.json or its folder"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := readResult(args[0])
+			input := args[0]
+			if info, err := os.Stat(input); err == nil && info.IsDir() {
+				input = filepath.Join(input, report.JSONFile)
+			}
+			r, err := readResult(input)
 			if err != nil {
 				return err
 			}
-			write, err := writerFor(dir, args[0])
+			write, err := writerFor(dir, input)
 			if err != nil {
 				return err
 			}
@@ -80,6 +86,10 @@ func readResult(path string) (*result.Result, error) {
 		return nil, err
 	}
 	r, err := result.Read(b)
+	if data := filepath.Join(filepath.Dir(path), report.JSONFile); err != nil && filepath.Base(path) != report.JSONFile &&
+		slices.Contains(report.Paths(filepath.Dir(path)), filepath.Clean(path)) {
+		return nil, fmt.Errorf("%s does not have the whole result; give %s, or its folder", path, data)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

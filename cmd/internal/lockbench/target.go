@@ -162,18 +162,32 @@ type list[T any] struct {
 	values *[]T
 	parse  func(string) (T, error)
 	text   string
+	// single is set if the command refuses more than one value.
+	single bool
 }
 
 func listVar[T any](fl *pflag.FlagSet, values *[]T, parse func(string) (T, error), name, usage string) {
 	fl.Var(&list[T]{values: values, parse: parse}, name, usage)
 }
 
-func (l *list[T]) Type() string   { return "list" }
+func (l *list[T]) Type() string {
+	if l.single {
+		return "value"
+	}
+	return "list"
+}
+
 func (l *list[T]) String() string { return l.text }
 
 func (l *list[T]) Set(text string) error {
 	for field := range strings.SplitSeq(text, ",") {
+		if field != text && strings.TrimSpace(field) == "" {
+			return errors.New("a value is missing before or after a comma")
+		}
 		v, err := l.parse(strings.TrimSpace(field))
+		if errors.Is(err, errNoDuration) && !l.single {
+			return fmt.Errorf("%w; put commas between several", err)
+		}
 		if numErr := (*strconv.NumError)(nil); errors.As(err, &numErr) {
 			return fmt.Errorf("%q is not a number", field)
 		}
@@ -188,9 +202,20 @@ func (l *list[T]) Set(text string) error {
 
 func word[T ~string](s string) (T, error) { return T(s), nil }
 
+var errNoDuration = errors.New("is not a duration with its unit, such as 5s or 300ms")
+
+// parseDuration is like time.ParseDuration, with an error in a user's words.
+func parseDuration(s string) (time.Duration, error) {
+	d, err := time.ParseDuration(s)
+	if err != nil {
+		return 0, fmt.Errorf("%q %w", s, errNoDuration)
+	}
+	return d, nil
+}
+
 // parseTTL parses one of a list of ttls.
 func parseTTL(s string) (time.Duration, error) {
-	ttl, err := time.ParseDuration(s)
+	ttl, err := parseDuration(s)
 	if err == nil && ttl <= 0 {
 		err = fmt.Errorf("--ttl is %s and must be more than 0", ttl)
 	}
@@ -225,13 +250,28 @@ func (f *faultFlags) register(fl *pflag.FlagSet, effects ...fault.Effect) {
 	*f = make(faultFlags, len(effects))
 	for i, e := range effects {
 		listVar(fl, &(*f)[i], func(text string) (fault.Fault, error) {
-			unit := e.Info().Unit
-			size, err := unit.Parse(text)
-			if unit == fault.NoUnit {
-				return fault.Fault{Effect: e, Duration: time.Duration(size)}, err
+			switch unit := e.Info().Unit; unit {
+			case fault.NoUnit:
+				d, err := parseDuration(text)
+				return fault.Fault{Effect: e, Duration: d}, err
+			case fault.Nanoseconds:
+				d, err := parseDuration(text)
+				return fault.Fault{Effect: e, Amount: int64(d)}, err
+			default:
+				size, err := unit.Parse(text)
+				return fault.Fault{Effect: e, Amount: size}, err
 			}
-			return fault.Fault{Effect: e, Amount: size}, err
 		}, string(e), faultUsage[e])
+	}
+}
+
+// registerSingle is like register, for a command that calls [faultFlags.one].
+func (f *faultFlags) registerSingle(fl *pflag.FlagSet, effects ...fault.Effect) {
+	f.register(fl, effects...)
+	for _, e := range effects {
+		if l, ok := fl.Lookup(string(e)).Value.(*list[fault.Fault]); ok {
+			l.single = true
+		}
 	}
 }
 

@@ -80,7 +80,16 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		// Two trials say little about a lock that retries after random delays; see finalOutages.
 		return verb + best.describe("") + " A final trial has confirmed only the failover; pass --survive to confirm an outage.", nil
 	}
-	return verb + best.describe(", and a final trial has confirmed them"), nil
+	return verb + best.describe(", and a final trial has confirmed them") + t.whyBest(best), nil
+}
+
+// whyBest returns a sentence that says why best is preferred, or "" if no other ttl meets both needs.
+func (t *tuner) whyBest(best *setting) string {
+	others := slices.DeleteFunc(slices.Clone(t.measured), func(s *setting) bool { return s.ttl == best.ttl || !s.meets(t.Needs) })
+	if len(others) == 0 || t.Needs.MaxFailover == 0 || t.Needs.Survive == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" A ttl of %s meets both needs too, but tune prefers the one that survives the longest outage.", others.best(t.Needs).ttl)
 }
 
 // assumptions returns the sentences that end an answer from the simulator, and otherwise "".

@@ -175,7 +175,7 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 				// Background faults may be so severe that the lock cannot be acquired. The cell
 				// then says so, and the other cells are still measured.
 				if errors.Is(err, errNotGranted) && len(faults) > 0 {
-					t.remark = "no holder gets the lock"
+					t.remark = result.NoHolder
 					b.Incomplete = true
 					err = nil
 				}

@@ -238,23 +238,8 @@ func gridAnswer(cells []result.Cell) string {
 			aFailure(fault.Effect(timed[0].Label(result.FailureLabel))), at(slices.MinFunc(timed, byMedian)), at(slices.MaxFunc(timed, byMedian))))
 		conditions = " The times are medians."
 	}
-	var lossy []string
-	bound := 0.0
-	for _, c := range cells {
-		if m, ok := c.Metric(result.FalseFailoversName); ok && m.Value > 0 {
-			lossy = append(lossy, c.Label(result.TTLLabel))
-		} else {
-			bound = max(bound, m.High)
-		}
-	}
-	switch {
-	case len(lossy) > 0:
-		clauses = append(clauses, "healthy holders lost leases with ttl "+list(slices.Compact(lossy)))
-	case bound > 0 && slices.ContainsFunc(cells, func(c result.Cell) bool { return c.Value(result.StoreLossesName) > 0 }):
-		clauses = append(clauses, "healthy holders lost leases only when the store failed over")
-	case bound > 0:
-		clauses = append(clauses, "no healthy holder lost its lease")
-	}
+	healthy, bound := healthyClauses(cells)
+	clauses = append(clauses, healthy...)
 	if bound > 0 {
 		conditions += fmt.Sprintf(" Where no loss was seen, a holder may still lose up to %s leases an hour; "+
 			"a longer --duration lowers that bound.", humanize.Number(bound))
@@ -264,4 +249,59 @@ func gridAnswer(cells []result.Cell) string {
 	}
 	text := strings.Join(clauses, ", and ")
 	return strings.ToUpper(text[:1]) + text[1:] + "." + conditions
+}
+
+// healthyClauses says under which settings healthy holders lost their locks, and under which they got none. It also
+// returns the greatest rate of losses that is possible where none was seen.
+func healthyClauses(cells []result.Cell) (clauses []string, bound float64) {
+	var lossy, lockless []result.Cell
+	storeLosses := false
+	for _, c := range cells {
+		if c.Remark == result.NoHolder {
+			lockless = append(lockless, c)
+		}
+		if m, _ := c.Metric(result.FalseFailoversName); m.Value > 0 {
+			lossy = append(lossy, c)
+		} else {
+			bound = max(bound, m.High)
+		}
+		storeLosses = storeLosses || c.Value(result.StoreLossesName) > 0
+	}
+	if len(lockless) > 0 {
+		clauses = append(clauses, "no holder got the lock with "+list(settingsOf(lockless, cells)))
+	}
+	switch {
+	case len(lossy) > 0:
+		settings, with := settingsOf(lossy, cells), "with "
+		if len(settings) > 1 && !storeLosses {
+			with = "only with "
+		}
+		clauses = append(clauses, "healthy holders lost leases "+with+list(settings))
+	case bound > 0 && storeLosses:
+		clauses = append(clauses, "healthy holders lost leases only when the store failed over")
+	case bound > 0 && len(lockless) == 0:
+		clauses = append(clauses, "no healthy holder lost its lease")
+	}
+	return clauses, bound
+}
+
+// settingsOf returns phrases that set some cells apart from all, such as "ttl 2s or 5s" and "partition 2s". The first
+// has their ttls. A background fault is named unless they have all of its sizes.
+func settingsOf(some, all []result.Cell) []string {
+	values := func(cells []result.Cell, key string) (distinct []string) {
+		for _, c := range cells {
+			if !slices.Contains(distinct, c.Label(key)) {
+				distinct = append(distinct, c.Label(key))
+			}
+		}
+		return distinct
+	}
+	phrase := func(key string) string { return key + " " + strings.Join(values(some, key), " or ") }
+	phrases := []string{phrase(result.TTLLabel)}
+	for _, e := range Conditions() {
+		if key := string(e); len(values(some, key)) < len(values(all, key)) {
+			phrases = append(phrases, phrase(key))
+		}
+	}
+	return phrases
 }

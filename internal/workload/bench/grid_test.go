@@ -48,7 +48,7 @@ func TestGridShowsTheTradeOff(t *testing.T) {
 		}
 	}
 	headline, conditions := r.Headline()
-	wantText(t, headline, "with ttl 12s, and healthy holders lost leases with ttl 2s.")
+	wantText(t, headline, "with ttl 12s, and healthy holders lost leases only with ttl 2s and partition 3s.")
 	wantText(t, conditions, "may still lose up to 55.")
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
@@ -120,6 +121,8 @@ type comparison struct {
 	failovers map[*contender]result.Cell
 	// labs has a Lab for each way in which the locks need the server to be set up.
 	labs map[serverSetup]*executor.Lab
+	// cutShort is set if an interruption or an error ended the measurement.
+	cutShort bool
 }
 
 // A serverSetup is what a lock needs of its server. A Lab restarts its server for a lock with other needs, so
@@ -158,7 +161,8 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 		}
 		return rate(p.contenders, p.c.Cases, p.c.MaxRegression), err
 	})
-	p.addCells(r, err != nil)
+	p.cutShort = err != nil
+	p.addCells(r, p.cutShort)
 	p.addNotes()
 	final, err := p.finish(ctx, err, p.conclude(r))
 	for _, lab := range p.labs {
@@ -290,6 +294,8 @@ func (p *comparison) conclude(r rating) string {
 	switch {
 	case len(broken) > 0:
 		return strings.Join(broken, "; ") + "."
+	case p.cutShort:
+		return "It ended after " + humanize.Counted(p.Rounds, "whole round") + ", so no lock is rated."
 	case r.limit == 0:
 		return r.answer(p.contenders[1:])
 	}

@@ -201,11 +201,17 @@ func (f figure) subject() string {
 
 // describe says how f has changed.
 func (r rating) describe(f figure) string {
-	before, after := stats.Median(r.first.tracks[f.Case].values(f.metric)), stats.Median(f.of.tracks[f.Case].values(f.metric))
-	if f.metric == result.MedianName {
-		return fmt.Sprintf("%s rose from %s to %s", f.subject(), duration(before), duration(after))
+	return fmt.Sprintf("%s rose from %s to %s", f.subject(), r.first.tracks[f.Case].shown(f.metric), f.of.tracks[f.Case].shown(f.metric))
+}
+
+// shown returns the value of a metric as the cell of s has it. A time is the median of the samples of all rounds.
+func (s *track) shown(metric string) string {
+	if metric != result.MedianName {
+		return humanize.Number(stats.Median(s.values(metric)))
 	}
-	return fmt.Sprintf("%s rose from %s to %s", f.subject(), humanize.Number(before), humanize.Number(after))
+	all, _ := result.NewDistribution("", s.total.samples)
+	p50, _ := all.Quantile(0.5) // a figure with an interval has enough rounds for it
+	return duration(p50.Value)
 }
 
 // answer returns the sentence that says, without a gate, where each of the peers is faster or slower.

@@ -161,3 +161,23 @@ func TestDealDoesNotKeepTheOrderOfArrival(t *testing.T) {
 		t.Error(medians)
 	}
 }
+
+func TestGateQuotesTheTimesOfTheTable(t *testing.T) {
+	r, _ := synthetic{slower: 0.5}.rating(1, 0.1)
+	b := newBenchmark(result.Peers, Target{})
+	for _, x := range []*contender{r.first, r.figures[0].of} {
+		b.addCell(&x.tracks[Uncontended].total, result.AcquireName, false)
+	}
+	want := "from " + duration(b.Cells[0].Value(result.MedianName)) + " to " + duration(b.Cells[1].Value(result.MedianName)) + "."
+	if got := r.gateAnswer(); !strings.HasSuffix(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestPeersThatAreCutShortAreNotRated(t *testing.T) {
+	r, _ := synthetic{second: 1}.rating(1, 0)
+	p := comparison{benchmark: newBenchmark(result.Peers, Target{}), contenders: []*contender{r.first, r.figures[0].of}, cutShort: true}
+	if got := p.conclude(r); !strings.Contains(got, "no lock is rated") {
+		t.Error(got)
+	}
+}

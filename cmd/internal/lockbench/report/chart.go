@@ -175,6 +175,7 @@ func (d *drawing) ranges(r *result.Result) {
 		return
 	}
 	keys := slices.DeleteFunc(labelKeys(cells), func(key string) bool { return !varies(cells, key) && !leads(r.Kind, key) })
+	letters := d.explainLetters(r, keys)
 	low, high := math.Inf(1), 0.0
 	for i, c := range cells {
 		p50, end, _, _ := spread(c)
@@ -189,10 +190,10 @@ func (d *drawing) ranges(r *result.Result) {
 			ink = orange
 		}
 		d.add(mark{"", ink, solid, []point{{p50, y}, {end, y}}}, mark{"", ink, dots, []point{{p50, y}}})
-		d.y.ticks = append(d.y.ticks, tick{y, rowName(c, keys)})
+		d.y.ticks = append(d.y.ticks, tick{y, humanize.Shorten(rowName(c, keys, letters), maxRowName)})
 	}
 	d.y.min, d.y.max = 0.5-float64(len(cells)), 0.5
-	d.height = float64(len(cells)+2) * rowHeight
+	d.height += float64(len(cells)+2) * rowHeight
 	d.caption = "Each dot is the p50, and its line ends at the " + tail + "."
 	if ttl, err := time.ParseDuration(cells[0].Label(result.TTLLabel)); err == nil && ttl > 0 && r.Kind == result.Failover {
 		d.add(mark{"", black, dashed, []point{{float64(ttl), d.y.min}, {float64(ttl), d.y.max}}})
@@ -209,18 +210,40 @@ func (d *drawing) ranges(r *result.Result) {
 	}
 }
 
-// rowName names a cell by some of its labels, briefly enough to leave room for the plot.
-func rowName(c result.Cell, keys []string) string {
-	const limit = 30
+// The greatest numbers of characters in the name of a row, which must leave room for the plot, and in a line of the legend.
+const maxRowName, maxLegendLine = 30, 48
+
+// explainLetters returns the letters of the subjects, if the table has them or a name would be cut off, and adds them to
+// the legend. It sets the height to that of the legend.
+func (d *drawing) explainLetters(r *result.Result, keys []string) map[string]string {
+	d.height = 0
+	cutOff := func(c result.Cell) bool { return humanize.Columns(rowName(c, keys, nil)) > maxRowName }
+	if !slices.Contains(keys, result.SubjectLabel) || newTable(r).letters == nil && !slices.ContainsFunc(r.Cells, cutOff) {
+		return nil
+	}
+	letters, key := lettersOf(r.Cells)
+	for _, text := range key {
+		for line := range slices.Chunk([]rune(text), maxLegendLine) {
+			d.add(mark{name: string(line), ink: black})
+			d.height += fontSize + padding
+		}
+	}
+	return letters
+}
+
+// rowName names a cell by some of its labels, and its subject by a letter if it has one.
+func rowName(c result.Cell, keys []string, letters map[string]string) string {
 	var words []string
 	for _, key := range keys {
-		if _, _, isNumber := number(c.Label(key)); isNumber {
+		if letter := letters[c.Label(key)]; key == result.SubjectLabel && letter != "" {
+			words = append(words, letter)
+		} else if _, _, isNumber := number(c.Label(key)); isNumber {
 			words = append(words, key+" "+label(c, key))
 		} else if c.Label(key) != "" {
 			words = append(words, c.Label(key))
 		}
 	}
-	return humanize.Shorten(cmp.Or(strings.Join(words, ", "), c.Name), limit)
+	return cmp.Or(strings.Join(words, ", "), c.Name)
 }
 
 // tune draws the failover and the outage that is survived against the ttl, with the needs and the advice.

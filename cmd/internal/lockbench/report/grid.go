@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
@@ -75,7 +76,11 @@ func gridTable(r *result.Result) table {
 		t.Rows = append(t.Rows, row{Broken: c.Overlaps > 0})
 	}
 	for _, key := range append([]string{result.TTLLabel}, faultKeys(rows)...) {
-		t.add(column{Name: key}, func(c result.Cell) string { return label(c, key) })
+		heading := column{Name: key}
+		if key == string(fault.Partition) { // which is also the name of a failure's column
+			heading = column{Name: "cut off", legend: "the length of the recurring partitions (--partition)"}
+		}
+		t.add(heading, func(c result.Cell) string { return label(c, key) })
 	}
 	if varies(rows, "latency") {
 		t.Legend = append(t.Legend, latencyLegend)

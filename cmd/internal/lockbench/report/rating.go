@@ -27,22 +27,29 @@ func (t *table) letterSubjects() {
 	for _, r := range t.Rows {
 		narrow.Rows = append(narrow.Rows, row{Cells: slices.Clone(r.Cells)})
 	}
-	for narrow.dropColumn() {
-	}
+	narrow.narrow()
 	at := slices.IndexFunc(t.Columns, func(c column) bool { return c.Name == result.SubjectLabel })
 	if at < 0 || !slices.ContainsFunc(narrow.lines(), tooWide) {
 		return
 	}
-	const alphabet = 26
-	letters := map[string]string{}
+	var letters map[string]string
+	letters, t.letters = lettersOf(t.cells)
 	for _, r := range t.Rows {
-		name := r.Cells[at]
-		if letters[name] == "" && len(letters) < alphabet {
-			letters[name] = string(rune('A' + len(t.letters)))
-			t.letters = append(t.letters, letters[name]+" = "+name)
-		}
-		r.Cells[at] = cmp.Or(letters[name], name)
+		r.Cells[at] = cmp.Or(letters[r.Cells[at]], r.Cells[at])
 	}
+}
+
+// lettersOf returns a letter for the name of each subject, as far as the alphabet goes, and a line that explains each.
+func lettersOf(cells []result.Cell) (letters map[string]string, key []string) {
+	const alphabet = 26
+	letters = map[string]string{}
+	for _, c := range cells {
+		if name := c.Label(result.SubjectLabel); letters[name] == "" && len(letters) < alphabet {
+			letters[name] = string(rune('A' + len(key)))
+			key = append(key, letters[name]+" = "+name)
+		}
+	}
+	return letters, key
 }
 
 func (t *table) addRatingColumns(r *result.Result) {
@@ -54,11 +61,11 @@ func (t *table) addRatingColumns(r *result.Result) {
 			return ""
 		}
 	}
-	legend := fmt.Sprintf("of p50 from the first subject's, in %s, with a %s%% interval",
-		humanize.Counted(r.Rounds, "round"), humanize.Number(math.Floor(r.Confidence*1000+1e-6)/10))
+	legend := "the median of " + humanize.Counted(r.Rounds, "round") + ", against the first subject; p50 pools them"
+	confidence := fmt.Sprintf("of the change, with %s%% confidence", humanize.Number(math.Floor(r.Confidence*1000+1e-6)/10))
 	t.add(column{Name: "p50", Number: true}, metric(result.MedianName))
 	t.add(column{Name: "change", Number: true, legend: legend}, change(result.Change.String))
-	t.add(column{Name: "interval", Number: true}, change(result.Change.Interval))
+	t.add(column{Name: "interval", Number: true, legend: confidence}, change(result.Change.Interval))
 	t.add(column{Name: "sent", Number: true, Optional: true, legend: "the requests of one acquire of a free lock"}, metric(result.RequestsName))
 	t.addCostColumns()
 	t.add(column{}, func(c result.Cell) string {

@@ -284,3 +284,21 @@ func TestWideTuneTableKeepsTheCost(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestPeersChartTellsSubjectsApart(t *testing.T) {
+	r := example(t, "empty")
+	r.Kind, r.Rounds, r.Confidence = result.Peers, 2, 0.95
+	for _, name := range []string{"exec:python3 ad/old.py", "exec:python3 ad/new.py"} {
+		r.Cells = append(r.Cells, timed(10, "case", "uncontended", "subject", name))
+	}
+	r.Cells[1].Metrics[0].Change = result.Change{Ratio: 1.2}
+	all := files(t, r)
+	for _, want := range []string{">A = exec:python3 ad/old.py<", ">B = exec:python3 ad/new.py<", ">uncontended, B<"} {
+		if !strings.Contains(all[chartFile], want) {
+			t.Errorf("no %s in\n%s", want, all[chartFile])
+		}
+	}
+	if strings.Contains(all[textFile], "interval") {
+		t.Errorf("two rounds give no interval:\n%s", all[textFile])
+	}
+}

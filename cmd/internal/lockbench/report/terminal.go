@@ -28,10 +28,14 @@ func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 	if verbose {
 		tail = append(tail, otherMetrics(r)...)
 	}
+	var dropped []string // the names of columns
 	render := func(cut bool) []string {
 		lines := slices.Concat(head, t.lines())
 		for _, note := range slices.Concat(t.Legend, tail) {
 			lines = append(lines, wrap(note)...)
+		}
+		if r.Unknown() && !r.Failed {
+			lines = append(lines, "Some figures are missing or uncertain, so the exit code is 2.")
 		}
 		if verbose {
 			for _, f := range facts(r) {
@@ -40,13 +44,16 @@ func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 		}
 		if cut {
 			lines = append(lines, "This is not all: see the report, or use --verbose.")
+		} else if len(dropped) > 0 {
+			lines = append(lines, wrap("No room for "+strings.Join(dropped, ", ")+": see the report, or use --verbose.")...)
 		}
 		for len(lines) > 0 && lines[len(lines)-1] == "" {
 			lines = lines[:len(lines)-1]
 		}
 		return lines
 	}
-	for !verbose && slices.ContainsFunc(t.lines(), tooWide) && t.dropColumn() {
+	if !verbose {
+		dropped = t.narrow()
 	}
 	lines := render(false)
 	for !verbose && len(lines) > screenHeight {
@@ -116,9 +123,10 @@ func (t table) lines() []string {
 	return append(humanize.Table(rows, numbers...), "")
 }
 
-// dropColumn removes the last optional column, and reports whether there was one.
-func (t *table) dropColumn() bool {
-	for i, c := range slices.Backward(t.Columns) {
+// narrow removes optional columns, from the last, until the table fits the screen. It returns their names.
+func (t *table) narrow() (dropped []string) {
+	for i := len(t.Columns) - 1; i >= 0 && slices.ContainsFunc(t.lines(), tooWide); i-- {
+		c := t.Columns[i]
 		if !c.Optional {
 			continue
 		}
@@ -127,9 +135,9 @@ func (t *table) dropColumn() bool {
 		for j := range t.Rows {
 			t.Rows[j].Cells = slices.Delete(t.Rows[j].Cells, i, i+1)
 		}
-		return true
+		dropped = slices.Insert(dropped, 0, c.Name)
 	}
-	return false
+	return dropped
 }
 
 // dropRow removes the last row that is not marked, or else the last.

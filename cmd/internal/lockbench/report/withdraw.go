@@ -32,10 +32,14 @@ var written = map[string]*regexp.Regexp{
 // isOwn reports whether the file at path, which is one of Paths, is a part of a result.
 func isOwn(path string) bool { return safefile.Matches(path, written[filepath.Base(path)]) }
 
-// Withdraw removes the result in dir, apart from the inputs. If its JSON is one of them, its samples stay too.
+// Withdraw removes the result in dir, apart from the inputs. If dir or any file of the result is one of them, its
+// JSON and its samples stay too.
 func Withdraw(dir string, inputs []string) (err error) {
-	if safefile.Among(filepath.Join(dir, JSONFile), inputs) {
-		inputs = append(slices.Clip(inputs), filepath.Join(dir, samplesFile))
+	isRead := func(input string) bool {
+		return slices.ContainsFunc(append(Paths(dir), dir), func(path string) bool { return safefile.Same(path, input) })
+	}
+	if slices.ContainsFunc(inputs, isRead) {
+		inputs = append(slices.Clip(inputs), filepath.Join(dir, JSONFile), filepath.Join(dir, samplesFile))
 	}
 	for _, path := range Paths(dir) {
 		if isOwn(path) && !safefile.Among(path, inputs) {

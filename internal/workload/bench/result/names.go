@@ -39,7 +39,7 @@ const (
 	// ReferenceRatioName is found in a Peers result, which compares several locks with the first of
 	// them. It is the Change of the metric MedianName, unless the host was overloaded.
 	ReferenceRatioName = "p50/reference"
-	// FalseFailoversName is how often a healthy holder loses a lock, per hour of holding it.
+	// FalseFailoversName is how often a healthy holder loses a lock in an hour, if it takes a new one after each loss.
 	FalseFailoversName = "false failovers/h"
 	// StoreFailoversName is the number of times that the store's leader was stopped. A Tune result may have it too.
 	StoreFailoversName = "store failovers"
@@ -94,6 +94,8 @@ const (
 	Partial = "partial"
 	// Unchecked marks a cell in whose measurement mutual exclusion could not be checked.
 	Unchecked = "exclusion not checked"
+	// NoHolder marks a cell whose background faults kept a holder from acquiring a free lock.
+	NoHolder = "no holder gets the lock"
 )
 
 // Values of Cell.Remark in a Tune result.
