@@ -146,8 +146,9 @@ func (e *engine) raceJob(text string, done func(report)) *job {
 	return j
 }
 
-// raceLimit returns for how long the races on a real server may delay the end of a run. Most take one or two
-// leases. But one that shows a stuck lock must outlast the checker's longest time limit, after its other steps.
+// raceLimit returns the length of the longest race that is played on a real server, where it delays the end of
+// the run. Most take one or two leases. But one that shows a stuck lock must outlast the checker's longest time
+// limit, after its other steps.
 func (e *engine) raceLimit() time.Duration {
 	return 2 * limits.NewTiming(e.Profile, e.scenario.TTL.D()).LivenessTimeout(limits.ThisClient)
 }
@@ -175,17 +176,18 @@ func (e *engine) playOpen(ctx context.Context, all ...*retelling) {
 	} else if e.Budget > 0 {
 		defer time.AfterFunc(time.Until(e.state.deadline), func() { cancel(errBudget) }).Stop()
 	}
-	limit := history.Forever
-	if !e.simulated() {
-		limit = e.raceLimit()
-		defer time.AfterFunc(limit, func() { cancel(tooLongError(limit)) }).Stop()
-	}
+	limit, longest := e.raceLimit(), time.Duration(0)
 	for _, t := range all {
 		for _, a := range t.open() {
-			if a.Length < limit || e.Remote != nil { // a worker may skip time
+			if a.Length < limit || e.simulated() || e.Remote != nil { // a worker may skip time
 				e.playUntilDecided(t, a)
+				longest = max(longest, min(a.Length, limit))
 			}
 		}
+	}
+	if !e.simulated() {
+		// A race may have to wait for room on the host, and must then still have the time to end.
+		defer time.AfterFunc(limit+longest, func() { cancel(tooLongError(limit)) }).Stop()
 	}
 	isOpen := func(t *retelling) bool { return len(t.open()) > 0 }
 	for slices.ContainsFunc(all, isOpen) && e.queue.busy() && e.queue.step(ctx) == nil {
@@ -213,7 +215,7 @@ func (e *engine) shorten(ctx context.Context, t *retelling) {
 	if best == nil {
 		return
 	}
-	best.Candidate = t.Shorten(best.Candidate, func(text string) (shown bool) {
+	best.Candidate = best.Shorten(func(text string) (shown bool) {
 		e.queue.push(e.raceJob(text, func(r report) {
 			if s := t.shownIn(r); s != nil {
 				best.symptom, shown = s, true
@@ -225,7 +227,7 @@ func (e *engine) shorten(ctx context.Context, t *retelling) {
 	})
 }
 
-// A tooLongError is the time for which the races may delay the end of a run, as the reason why they were stopped.
+// A tooLongError is the raceLimit, as the reason why a race was not played to its end.
 type tooLongError time.Duration
 
 func (limit tooLongError) Error() string {

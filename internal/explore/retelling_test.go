@@ -8,14 +8,19 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/explore/retell"
 	"github.com/lockproof/lockproof/internal/explore/retell/retelltest"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
+	"github.com/lockproof/lockproof/internal/workload"
 )
 
 func TestAFindingIsARaceOfAFewLines(t *testing.T) {
@@ -77,5 +82,39 @@ func TestAnInterruptLeavesNoTimeForRaces(t *testing.T) {
 		if f.Race != "" || !strings.Contains(f.NoRace, "interrupted") {
 			t.Errorf("%s: got the race %q, and %q", f.ID, f.Race, f.NoRace)
 		}
+	}
+}
+
+// On a busy host, a request may time out although no fault has hit it. Here a race holds the reply, and its record is
+// then made to look like that.
+func TestARaceHoldsAReplyThatWasSlowByChance(t *testing.T) {
+	broken := builtIn(t, "unanswered-is-failure")
+	play := func(text string) *executor.Result {
+		race, err := racefile.Parse([]byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := explore.PlayRace(t.Context(), broken, scenario.Scenario{}, "slow", race, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	r := play("A start try\nhold A reply to write as reply\nsleep 0.4ttl\ndeliver reply\nA await\nB try\n")
+	r.History = slices.DeleteFunc(r.History, func(e history.Event) bool { return e.Op == history.OpFault })
+	for i := range r.Requests {
+		r.Requests[i].Fault = ""
+	}
+	workload.Judge(t.Context(), r)
+	if len(r.Verdict.Symptoms) == 0 {
+		t.Fatal("the record shows no symptom")
+	}
+	draft := retell.New(r, r.Verdict.Symptoms[0])
+	shows := func(c retell.Candidate) bool {
+		_, ok := draft.Shown(play(c.Text))
+		return ok
+	}
+	if all := draft.Candidates(); !slices.ContainsFunc(all, shows) {
+		t.Errorf("none of %d candidates shows %q", len(all), r.Verdict.Symptoms[0].Detail)
 	}
 }

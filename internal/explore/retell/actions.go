@@ -69,12 +69,15 @@ type reader struct {
 	active []*action
 }
 
-// readActions sets d.actions.
-func (d *Draft) readActions() {
+// readActions sets d.actions. added has events of faults that the history lacks, in the order of their times.
+func (d *Draft) readActions(added []history.Event) {
 	r := reader{Draft: d, byProcess: map[int]*turn{}, byGrant: map[int64]*turn{}}
 	for i, e := range d.run.History {
 		if e.Time() > d.end {
 			break
+		}
+		for ; len(added) > 0 && added[0].At <= e.At; added = added[1:] {
+			r.readFault(added[0])
 		}
 		if t := r.read(e); t != nil && slices.Contains(d.symptom.Events, i) {
 			t.cited = true

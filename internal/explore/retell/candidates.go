@@ -19,6 +19,8 @@ type Candidate struct {
 	// Length is about how long it takes to play.
 	Length time.Duration
 	plan
+	// draft is the one that has written it.
+	draft *Draft
 }
 
 // A plan is what a candidate is written from.
@@ -60,18 +62,29 @@ func (d *Draft) Candidates() (all []Candidate) {
 	if !slices.ContainsFunc(d.actions, func(a *action) bool { return a.kind == calls }) {
 		return nil
 	}
-	wordings := [...]wording{asTry, asTry, asStart, asMade}
+	drafts := []*Draft{d}
+	if slow := d.withSlowReplies(); slow != nil {
+		drafts = append(drafts, slow)
+	}
 	for level := range everything + 1 {
-		actions := d.withSleeps(d.choose(level), level)
-		if level == allButChallenges {
-			actions = d.withRenewal(actions)
-		}
-		c, ok := d.write(plan{actions, d.settings(), wordings[level]})
-		if ok && !slices.ContainsFunc(all, func(o Candidate) bool { return o.Text == c.Text }) {
-			all = append(all, c)
+		for _, draft := range drafts {
+			c, ok := draft.candidate(level)
+			if ok && !slices.ContainsFunc(all, func(o Candidate) bool { return o.Text == c.Text }) {
+				all = append(all, c)
+			}
 		}
 	}
 	return all
+}
+
+// candidate returns the race with the given detail. ok is as for write.
+func (d *Draft) candidate(level detail) (_ Candidate, ok bool) {
+	wordings := [...]wording{asTry, asTry, asStart, asMade}
+	actions := d.withSleeps(d.choose(level), level)
+	if level == allButChallenges {
+		actions = d.withRenewal(actions)
+	}
+	return d.write(plan{actions, d.settings(), wordings[level]})
 }
 
 // choose returns the actions that a candidate with the given detail has.
@@ -190,10 +203,10 @@ func roundUp(d, unit time.Duration) time.Duration { return (d + unit - 1).Trunca
 // Shorten removes from c, which shows the symptom, whatever it can, and returns the rest. shows plays the text of
 // a race, and reports whether that shows the symptom. The faults stay, because without one the race could show
 // another bug with the same symptom.
-func (d *Draft) Shorten(c Candidate, shows func(text string) bool) Candidate {
+func (c Candidate) Shorten(shows func(text string) bool) Candidate {
 	tried := map[string]bool{c.Text: true}
 	try := func(p plan) bool {
-		shorter, ok := d.write(p)
+		shorter, ok := c.draft.write(p)
 		if !ok || tried[shorter.Text] {
 			return false
 		}

@@ -4,13 +4,13 @@
 //
 // The record does not say which of its calls the symptom needs. So there are several candidates, from one
 // with only the calls that the checker cites, to one with all. The caller plays them, and keeps the shortest
-// that shows the symptom again. Where plays are cheap, [Draft.Shorten] then removes further steps.
+// that shows the symptom again. Where plays are cheap, [Candidate.Shorten] then removes further steps.
 //
 // A file is meant to be kept as a test, so it is worded such that a corrected lock can reach its end. It names
 // requests by their class, expects no results, and does not wait for a grant that a correct lock may withhold.
 //
-// actions.go reads the history, candidates.go chooses actions, steps.go turns them into steps, and text.go
-// writes those. Begin with [New].
+// actions.go reads the history, slow.go adds the delays that no fault caused, candidates.go chooses actions,
+// steps.go turns them into steps, and text.go writes those. Begin with [New].
 package retell
 
 import (
@@ -43,7 +43,7 @@ func New(r *executor.Result, s verdict.Symptom) *Draft {
 		d.profile = r.Scenario.Probe.Profile
 		d.findEnd()
 	}
-	d.readActions()
+	d.readActions(nil)
 	return d
 }
 

@@ -51,7 +51,7 @@ func (d *Draft) write(p plan) (_ Candidate, ok bool) {
 	w.aim()
 	text := w.text()
 	_, err := racefile.Parse([]byte(text))
-	return Candidate{text, w.length, p}, err == nil && len(w.steps) <= maxSteps
+	return Candidate{text, w.length, p, d}, err == nil && len(w.steps) <= maxSteps
 }
 
 func (w *writer) add(a *action, s racefile.Step) {
