@@ -53,6 +53,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend/linked"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -292,7 +293,9 @@ func (c *config) simulate(ctx context.Context, t *testing.T, subject subjects.Su
 	must(ctx, t, err)
 	switch {
 	case len(sum.Failures) > 0:
-		conclude(t, report.Section{Result: shrink(ctx, t, subject, sum.Failures[0])})
+		small := shrink(ctx, t, subject, sum.Failures[0])
+		explore.Retell(ctx, subject, small)
+		concludeWith(t, report.Section{Result: small}, report.TerminalOptions{Keep: c.replayCall(subject)})
 	case sum.Interrupted: // a planned fault might yet have fired
 		conclude(t, report.Section{Summary: sum})
 	case *seedFlag != 0: // one seed need not cover all that many must

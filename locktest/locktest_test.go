@@ -126,6 +126,10 @@ func TestSimulatedFailureReport(t *testing.T) {
 			t.Errorf("%q is missing", want)
 		}
 	}
+	// Whether a run can be written as a race depends on how far there was time to shrink it.
+	if races, reasons := strings.Count(out, "finding.race:"), strings.Count(out, "no race file:"); races+reasons < 2 {
+		t.Errorf("got %d race files and %d reasons why there is none, want one for each failure", races, reasons)
+	}
 	if t.Failed() {
 		t.Log(out)
 	}
