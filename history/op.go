@@ -65,7 +65,7 @@ const (
 	// The remaining operations belong to no process either. Lockproof records them only in probes.
 
 	// OpStall (invoke, then ok) is a time in which the server answered nobody, although no fault
-	// was active. Client is 0.
+	// was active. Client is 0. Lockproof itself records Params.Unanswered instead.
 	OpStall
 	// OpStart (info) records that the client's new process has reached the server. For a replica,
 	// and after a crash in a random run, it records that the process has started.
@@ -112,6 +112,7 @@ const (
 	// tasks can finish. Client is 0.
 	OpDrain
 	// OpSkip (info) records that the script could not test what it was meant to. Detail says why.
+	// A random run may have it too.
 	OpSkip
 	// OpExpect records the result of a call for which a race file expects one: ok if it is the expected
 	// result, and otherwise fail. Detail quotes the step and the result.

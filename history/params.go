@@ -65,6 +65,9 @@ type Params struct {
 	// Network describes the network and the store. Unlike Params.Disturbed, its intervals do not
 	// include the time that the lock's own timeouts add to a fault.
 	Network
+	// Unanswered lists the requests for whose reply a client of a real server waited for more than half of
+	// RequestTimeout, or was still waiting when its call failed. Each interval is that wait.
+	Unanswered []Interval `json:"unanswered,omitzero"`
 	// Stalls lists the intervals in which the host stalled, and with it every client and timer.
 	// Stalls extend the deadlines that the checker applies.
 	Stalls []Stall `json:"stalls,omitzero"`
@@ -93,6 +96,19 @@ type Params struct {
 	RequestTimeout time.Duration `json:"request_timeout,omitzero"`
 	// Strict makes every warning and every limitation a violation; see Contract.
 	Strict bool `json:"strict,omitzero"`
+	// InterruptedAt is the true time at which the run was canceled, or 0 if it ran to its end. Such a run never passes.
+	InterruptedAt time.Duration `json:"interrupted_at,omitzero"`
+	// Hung is set if a simulated run ended because the subject looped forever, or blocked outside of the
+	// simulator's control. It says where, as in "in example.com/mylock.(*Lock).Acquire".
+	Hung string `json:"hung,omitzero"`
+	// Assertions is set if the subject of a simulated run checks the results of its own calls.
+	Assertions *Assertions `json:"assertions,omitzero"`
+	// ThreadsExclude means that the threads of a client were seen to exclude each other in another run. If two
+	// of them hold the lock in this one, the checker does not suggest declaring Contract.SharedByThreads.
+	ThreadsExclude bool `json:"threads_exclude,omitzero"`
+	// LaterTakeover means that another replica took over when this probe was played again. So the standby may
+	// not have been ready in this run, and it is only a warning that nobody worked.
+	LaterTakeover bool `json:"later_takeover,omitzero"`
 	// FastForward is set if the run skipped the time in which all its programs slept. All times are then those of the
 	// programs. The checker does not use the field.
 	FastForward bool `json:"fast_forward,omitzero"`
@@ -115,6 +131,17 @@ type Network struct {
 	Hits []Interval `json:"hits,omitzero"`
 	// Reconnect is how much longer a request takes that has to open a connection.
 	Reconnect time.Duration `json:"reconnect,omitzero"`
+}
+
+// Assertions sums up what a subject has asserted about the results of its own calls, which the events do not show.
+type Assertions struct {
+	// Checked is the number of assertions, and Failed the number of those that did not hold.
+	Checked int `json:"checked"`
+	Failed  int `json:"failed,omitzero"`
+	// At, Client and Detail are the true time, the client and the message of the first that did not hold.
+	At     Duration `json:"at,omitzero"`
+	Client int      `json:"client,omitzero"`
+	Detail string   `json:"detail,omitzero"`
 }
 
 // Interval is the half-open interval [From, To) of one client, in true time since the start of
@@ -181,8 +208,12 @@ func (p *Params) Validate() error {
 	for _, i := range p.Paused {
 		err = cmp.Or(err, inRange("paused client", i.Client, 0, lastClient))
 	}
-	for _, i := range slices.Concat(p.Paused, p.Disturbed, p.Outages, p.Denials, p.Hits) {
+	for _, i := range slices.Concat(p.Paused, p.Disturbed, p.Outages, p.Denials, p.Hits, p.Unanswered) {
 		err = cmp.Or(err, inRange("client", i.Client, AllClients, lastClient), checkOrder("interval", i.From, i.To))
+	}
+	if a := p.Assertions; a != nil {
+		err = cmp.Or(err, inRange("assertions failed", a.Failed, 0, a.Checked), inRange("assertions client", a.Client, 0, lastClient),
+			inRange("assertions at", a.At.D(), 0, Forever))
 	}
 	for _, s := range p.Stalls {
 		err = cmp.Or(err, checkOrder("stall", s.From, s.To))

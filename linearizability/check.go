@@ -52,11 +52,16 @@ func check(ctx context.Context, p history.Params, h history.Events) (verdict.Ver
 		leaveUnknown(&v, "malformed history: "+err.Error())
 	case ctx.Err() != nil:
 		leaveUnknown(&v, stopped)
-	case t.Kind == history.KindTasks:
-		v.Properties, rules = tasks.Rules(p.Contract)
-		conclude(context.WithoutCancel(ctx), &v, t, rules)
 	default:
-		conclude(ctx, &v, t, rules)
+		if t.Kind == history.KindTasks {
+			v.Properties, rules = tasks.Rules(p.Contract)
+			ctx = context.WithoutCancel(ctx)
+		}
+		judged := t
+		if t.IsProbe() && p.InterruptedAt > 0 {
+			judged, rules = beforeInterrupt(p, h), lastingRules(ctx, &v, t, rules)
+		}
+		conclude(ctx, &v, judged, rules)
 	}
 	return v, t
 }
@@ -95,6 +100,10 @@ func rulesFor(p *history.Params, h history.Events) (properties []verdict.Propert
 	slices.SortStableFunc(properties, func(a, b verdict.Property) int {
 		return slices.Index(classes, a.Class) - slices.Index(classes, b.Class)
 	})
+	if p.Assertions != nil {
+		properties = append(properties, verdict.Property{Name: verdict.APIContract, Class: verdict.Notice, Basis: verdict.Oracle})
+		rules = append(rules, timeline.Rule{Property: verdict.APIContract, Check: assertions})
+	}
 	return properties, slices.Concat(rules, safety.Rules(), liveness.Rules())
 }
 

@@ -5,7 +5,7 @@
 // docs/reference/checker.md specifies on one page. A lock is also checked against what it
 // promises (see [history.Promises]). The verdict has a result for each property,
 // which is one named guarantee. The history is either that of a probe, which is a short script of
-// calls with up to two faults, or that of a longer random run. The verdict of a probe also lists
+// calls with up to two faults, or that of a longer random run. The verdict also lists
 // symptoms, each of which is one way in which the history broke a rule.
 //
 // The result OK applies to this history only. It is given only if the history put the property to

@@ -2,6 +2,7 @@ package linearizability
 
 import (
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -22,5 +23,17 @@ func expectations(p *timeline.Pass) {
 			s.Note, s.Detail = "not the expected result", e.Detail
 			p.Symptoms = append(p.Symptoms, s)
 		}
+	}
+}
+
+// assertions checks that all assertions of the subject about its own calls have held.
+func assertions(p *timeline.Pass) {
+	a := p.Assertions
+	p.Tally[index.NotExempt] = a.Checked
+	p.Held("%s did what the API documents", humanize.Counted(a.Checked, "call"))
+	if a.Failed > 0 {
+		s := verdict.Symptom{Kind: verdict.APIContract, Note: "not as documented", Client: a.Client, At: a.At.D(), Count: a.Failed}
+		last := p.LastEvent(a.Client, s.At, history.OpAcquire, history.OpRenew, history.OpRelease, history.OpInspect, history.OpClose)
+		p.Report(s, []int{last}, "%s, at %s", a.Detail, index.Text(s.At))
 	}
 }

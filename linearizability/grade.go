@@ -41,21 +41,21 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 		}
 	}
 	v.Verdict, v.Vacuous = verdict.Conclude(v.Properties)
-	// Only the verdict of a probe lists symptoms. For other runs, the properties describe them.
-	if !t.IsProbe() {
-		v.Symptoms = nil
-		return
-	}
-	// If no safety property had a chance to fail, verdict.Conclude has set v.Vacuous and given the
-	// verdict Unknown. Let such a probe pass anyway, because it is one of many, and other probes test
-	// the safety properties.
-	if v.Vacuous != "" {
-		v.Verdict = verdict.OK
-	}
-	// A probe must not pass if it skipped a step, or never saw a grant or any work. Only these reasons
-	// make a probe vacuous, so replace the reason that verdict.Conclude gave.
-	if v.Verdict != verdict.Violation {
-		v.Vacuous = cmp.Or(skipped(t, v.Symptoms), untested(t, v.Symptoms))
+	switch skip := skipped(t, v.Symptoms); {
+	case v.Verdict == verdict.Violation:
+	case t.InterruptedAt > 0:
+		v.Vacuous = interrupted
+	case t.IsProbe():
+		// A probe may pass although no safety property had a chance to fail, because other probes test
+		// those. But it must not pass if it skipped a step, or never saw a grant or any work.
+		if v.Vacuous != "" {
+			v.Verdict = verdict.OK
+		}
+		v.Vacuous = cmp.Or(skip, untested(t, v.Symptoms))
+	case skip != "" && v.Verdict == verdict.OK:
+		// A random run skips a step only if the lock keeps it waiting, and other runs cannot make up for that.
+		v.Verdict = verdict.Unknown
+		find(v, verdict.Progress).SetResult(verdict.Property{Verdict: verdict.Unknown, Detail: skip})
 	}
 	if v.Vacuous != "" {
 		v.Verdict = verdict.Unknown
@@ -111,6 +111,14 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At))
 	})
 	v.Symptoms = firstOfEachKind(v.Symptoms)
+	if t.Strict {
+		// This comes after the sorting, so that a former limitation displaces no real violation.
+		for i, s := range v.Symptoms {
+			v.Symptoms[i] = s.Strictly()
+		}
+		undecided := slices.DeleteFunc(slices.Clone(v.Symptoms), verdict.Symptom.Violates)
+		v.Symptoms = append(slices.DeleteFunc(v.Symptoms, func(s verdict.Symptom) bool { return s.Undecided }), undecided...)
+	}
 	// Update the property of each symptom (see showSymptom). A symptom overwrites the result of
 	// its property. So go backward, and write the gravest symptom last.
 	for i, s := range slices.Backward(v.Symptoms) {
@@ -118,24 +126,6 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 			v.Symptoms[i].Events = t.Cite(s)
 		}
 		showSymptom(find(v, s.Property), s, t)
-	}
-	if !t.IsProbe() {
-		nameOtherViolations(v)
-	}
-	if t.Strict {
-		regradeAsViolations(v, t)
-	}
-}
-
-// nameOtherViolations adds to the Detail of each violated property the kinds of its violations other than the
-// first, which the Detail describes. The verdict of a random run lists no symptoms, and would hide them.
-func nameOtherViolations(v *verdict.Verdict) {
-	described := map[string]bool{}
-	for _, s := range v.Symptoms {
-		if s.Violates() && described[s.Property] {
-			find(v, s.Property).Detail += "; also " + string(s.Kind) + " at " + index.Text(s.At)
-		}
-		described[s.Property] = true
 	}
 }
 
@@ -155,25 +145,6 @@ func addResult(p *verdict.Property, r verdict.Property) {
 		p.SetResult(r)
 	}
 	p.Evidence = r.Evidence
-}
-
-// regradeAsViolations makes every warning and limitation of v a violation, as history.Params.Strict
-// asks. It must be called after the symptoms have been sorted and their duplicates removed.
-// Otherwise a former limitation could displace a real violation of the same kind.
-func regradeAsViolations(v *verdict.Verdict, t *timeline.Timeline) {
-	var decided, undecided []verdict.Symptom
-	for _, s := range v.Symptoms {
-		s.Grade = verdict.GradeViolation
-		if s.Undecided {
-			undecided = append(undecided, s)
-			continue
-		}
-		decided = append(decided, s)
-		if p := find(v, s.Property); p.Verdict != verdict.Violation || p.Informational {
-			showSymptom(p, s, t)
-		}
-	}
-	v.Symptoms = slices.Concat(decided, undecided)
 }
 
 // alike reports whether two symptoms have the same kind, and are equally grave.
@@ -286,8 +257,9 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	var candidates []history.Contract
 	// Perhaps the threads of a client share the lock, so that one thread is granted it while another
 	// holds it. Do not suggest that if the lock promises NoRetake, which says that a client is never
-	// granted a lock that it already holds.
-	if !t.Contract.SharedByThreads && !t.Promises.NoRetake {
+	// granted a lock that it already holds. Nor if its threads usually exclude each other: the sharing is
+	// then a bug, which the declaration would hide.
+	if !t.Contract.SharedByThreads && !t.Promises.NoRetake && !t.ThreadsExclude {
 		candidates = append(candidates, history.Contract{SharedByThreads: true})
 	}
 	// Perhaps the lock has a kind of lease that it does not declare.
@@ -338,27 +310,23 @@ func likelyLeases(t *timeline.Timeline) []history.LeaseKind {
 	return []history.LeaseKind{history.Renewed, history.Fixed}
 }
 
-// showSymptom updates the property p to reflect its symptom s. The verdict of a random run
-// lists no symptoms, so there p.Detail must also tell the user about a warning, a limitation or a
-// missing declaration.
+// showSymptom updates the property p to reflect its symptom s. p.Detail also tells the user about a
+// warning, a limitation or a missing declaration, because the summary of many runs has only their properties.
 func showSymptom(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown := s.Result()
 	shown.Evidence = p.Evidence
 	shown.Detail += index.CountNote(s.Count)
 	switch {
-	case t.IsProbe(), t.Promises.FencedOnly && p.Name == verdict.MutualExclusion && s.Grade == verdict.GradeLimitation:
-		// In a probe, the symptom always replaces the result.
-		//
-		// In other runs, an excused overlap replaces it if the lock promises FencedOnly. Such a lock
-		// admits that holds may overlap, so the verdict shows the overlap. The run still does not fail,
-		// because Symptom.Result marks the result of a limitation as informational.
+	case t.Promises.FencedOnly && p.Name == verdict.MutualExclusion && s.Grade == verdict.GradeLimitation:
+		// Such a lock admits that holds may overlap, so the verdict shows the overlap. The run still does
+		// not fail, because Symptom.Result marks the result of a limitation as informational.
 	case p.Verdict == verdict.Violation && !p.Informational && !s.Violates():
 		// The property is already violated, and keeps that description.
 		return
 	case s.Grade == verdict.GradeWarning:
-		// A warning never changes the status, even if a stall leaves the warning undecided.
-		if p.Verdict == verdict.OK && p.Lacks == "" && !s.Undecided {
-			p.Detail = "warning: " + s.Detail
+		// A warning never fails the property, and never leaves it unknown.
+		if p.Verdict != verdict.Unknown && p.Lacks == "" && !s.Undecided {
+			p.Verdict, p.Checked, p.Detail = verdict.OK, max(p.Checked, 1), "warning: "+s.Detail
 		}
 		return
 	case s.Grade == verdict.GradeLimitation:
@@ -393,7 +361,7 @@ func find(v *verdict.Verdict, name string) *verdict.Property {
 	return &v.Properties[slices.IndexFunc(v.Properties, func(p verdict.Property) bool { return p.Name == name })]
 }
 
-// skipped returns the reason why the script of a probe skipped a step, or "" if it skipped none. A
+// skipped returns the reason why the script of a run skipped a step, or "" if it skipped none. A
 // skip is ignored if there is a symptom of the kind Stuck, StuckWaiter or TakesNoTasks at the same
 // time or later. For example, a script skips a step because its client is not granted the lock, and the
 // checker then finds that the lock is stuck. The skip was the lock's doing, so it does not make the

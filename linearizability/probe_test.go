@@ -30,6 +30,10 @@ func probeHistory(text string) (history.Params, history.Events) {
 	for i := range p.Stalls {
 		p.Stalls[i].From, p.Stalls[i].To = p.Stalls[i].From*ms, p.Stalls[i].To*ms
 	}
+	for i := range p.Unanswered {
+		p.Unanswered[i].From, p.Unanswered[i].To = p.Unanswered[i].From*ms, p.Unanswered[i].To*ms
+	}
+	p.InterruptedAt *= ms
 	has := func(word string) bool { return strings.Contains(traits, word) }
 	lease := history.Duration(1000 * ms)
 	p.TTL, p.RequestTimeout, p.PollEvery, p.End, p.Strict = lease.D(), 160*ms, 100*ms, p.End*ms, has("strict")
@@ -606,6 +610,24 @@ var probeCases = []struct{ history, want string }{
 	// A later fault excuses nothing that was overdue before it.
 	{"fixed; End=6000; acquire c0 0-; cut! c0 5000-5500", "stuck"},
 	{"renewed; End=12000; acquire c0 0-1; release c0 2-; pause! c0 11000-", "call-hangs"},
+	// A call that timed out without a reply shows nothing, but any other error does.
+	{"renewed; acquire c0 0-1; release c0 10-177 info Detail=timeout; unanswered c0 12-240", ""},
+	{"renewed; acquire c0 0-1; release c0 10-177 info; unanswered c0 150-177", ""},
+	{"renewed; acquire c0 0-1; release c0 2-3; acquire c1 10-500 info Detail=timeout; unanswered c1 335-500", ""},
+	{"renewed; acquire c0 0-1; release c0 2-3; acquire c1 10-500 info; unanswered c1 11-500", "call-fails"},
+	{"renewed; acquire c0 0-1; release c0 10-177 info Detail=timeout", "call-fails"},
+	{"renewed; acquire c0 0-1; release c0 10-12 info Detail=timeout; unanswered c0 11-12", "call-fails"},
+	{"renewed; acquire c0 0-1; release c0 10-177 info Detail=deadlock; unanswered c0 12-170", "call-fails"},
+	{"renewed; acquire c0 0-1; release c0 10-177 info Detail=timeout; unanswered c1 12-140", "call-fails"},
+	{"permanent; End=9000; acquire c0 0-1; release c0 10-177 info; unanswered c0 12-177; acquire c1 200-", "(stuck)"},
+	// A late reply leaves safety in doubt, but only if the lease may have run out, and the server owed the reply.
+	{"renewed; acquire c0 0-1; unanswered c0 600-800; acquire c1 2-1500", "two-holders?"},
+	{"renewed; acquire c0 0-1; unanswered c0 100-300; acquire c1 2-400", "two-holders"},
+	{"renewed; acquire c0 0-1; unanswered c1 3-1499; acquire c1 2-1500", "two-holders"},
+	// Only what came before an interrupt counts, and no wait.
+	{"renewed; InterruptedAt=50; acquire c0 0-1; acquire c1 2-3; release c1 60-61", "two-holders"},
+	{"renewed; InterruptedAt=50; acquire c0 0-1; acquire c1 2-60", "?"},
+	{"fixed; InterruptedAt=5000 End=6000; acquire c0 0-", "?"},
 	// Promises count too
 	{"deadline; Tokens; acquire c0 0-1 Token=5; release c0 2-3; acquire c1 4-5 Token=4", "token-order lock-linearizability"},
 }
@@ -625,6 +647,8 @@ func TestProbeSymptoms(t *testing.T) {
 		want := verdict.OK
 		for _, s := range v.Symptoms {
 			switch {
+			case s.Undecided && s.Grade == verdict.GradeWarning:
+				got = append(got, string(s.Kind)+"?")
 			case s.Undecided:
 				got, want = append(got, string(s.Kind)+"?"), verdict.Worst(want, verdict.Unknown)
 			case s.Grade == verdict.GradeLimitation:

@@ -461,8 +461,7 @@ func TestRandomRunAgreesWithProbe(t *testing.T) {
 		probe := Check(t.Context(), p, h).Properties[0]
 		p.Kind = history.KindRandom
 		random := Check(t.Context(), p, h).Properties[0]
-		fails := func(p verdict.Property) bool { return p.Verdict == verdict.Violation && !p.Informational }
-		if fails(probe) != fails(random) || probe.Informational != (random.Lacks != "") {
+		if probe.Verdict != random.Verdict || probe.Informational != random.Informational || probe.Lacks != random.Lacks {
 			t.Fatalf("%s\nprobe: %+v\nrandom run: %+v", script, probe, random)
 		}
 	})

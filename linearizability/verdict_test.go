@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -53,12 +54,34 @@ func TestPropertyPromised(t *testing.T) {
 	}
 }
 
-// One property may be broken in several ways. A random run describes the first, and names the others.
-func TestPropertyNamesEveryKindOfViolation(t *testing.T) {
+// One property may be broken in several ways. It describes the first, and the symptoms have them all.
+func TestRandomRunListsEveryKindOfViolation(t *testing.T) {
 	p, h := historytest.Parse("LossNotice NoticeSlack=5 End=50; acquire c0 1-2; expire c0 10; ask c0 30 TTL=1")
-	got := resultOf(Check(t.Context(), p, h), verdict.LossNotification)
-	if !strings.Contains(got.Detail, "was never told") || !strings.HasSuffix(got.Detail, "also wrong-validity at 30ns") {
-		t.Errorf("got %+v", got)
+	v := Check(t.Context(), p, h)
+	described := strings.Contains(resultOf(v, verdict.LossNotification).Detail, "was never told")
+	if !described || len(v.Symptoms) != 2 || v.Symptoms[1].Kind != verdict.WrongValidity {
+		t.Errorf("got %+v", v)
+	}
+}
+
+func TestFactsOfTheHeaderAreJudged(t *testing.T) {
+	for _, c := range []struct {
+		events   string
+		fact     func(*history.Params)
+		property string
+		want     verdict.Status
+	}{
+		{"", func(p *history.Params) { p.Assertions = &history.Assertions{Checked: 3} }, verdict.APIContract, verdict.OK},
+		{"", func(p *history.Params) { p.Assertions = &history.Assertions{Checked: 3, Failed: 1} }, verdict.APIContract, verdict.Violation},
+		{"", func(p *history.Params) { p.Hung = "in f" }, verdict.Termination, verdict.Violation},
+		{"", func(p *history.Params) { p.InterruptedAt = 9 }, "", verdict.Unknown},
+		{"skip! c0 9", func(*history.Params) {}, verdict.Progress, verdict.Unknown},
+	} {
+		p, h := historytest.Parse("acquire c0 1-2; acquire c1 3-6; release c0 4-5;" + c.events)
+		c.fact(&p)
+		if v := Check(t.Context(), p, h); v.Verdict != c.want || c.property != "" && resultOf(v, c.property).Verdict != c.want {
+			t.Errorf("%+v: want %s, got %+v", p, c.want, v)
+		}
 	}
 }
 

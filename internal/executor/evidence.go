@@ -35,25 +35,10 @@ func (d *Driver) completeRandomRun(r *Result, locks []string) {
 	r.noteHits()
 	r.noteLeaseStarts(locks)
 	if !d.simulated() {
-		r.noteSlowReplies(world.External(d.subject))
+		p.Unanswered = r.slowReplies(world.External(d.subject))
 	}
-}
-
-// noteSlowReplies adds to r.Params.Outages the times in which a real server was so slow that a request
-// may have timed out. The checker then does not blame the lock for a lease or a call that failed. The
-// argument external says whether the subject is external, and so may send requests that need no reply.
-func (r *Result) noteSlowReplies(external bool) {
-	p := &r.Params
-	for _, q := range r.Requests {
-		to := q.Answered
-		if to == 0 && !external {
-			to = q.Delivered + p.RequestTimeout
-		}
-		slow := q.Delivered > 0 && to-q.Delivered > limits.RequestHeadroom(p.RequestTimeout)
-		// The server may hold back the reply to a watch, or to a waiting acquire, on purpose.
-		if slow && q.Op != "Wait" && !q.Background && !waitsAt(r.History, q) {
-			p.Outages = append(p.Outages, history.Interval{Client: history.AllClients, From: q.Delivered, To: to})
-		}
+	if d.subject.UsesOracle {
+		p.Assertions = new(d.calls.Assertions)
 	}
 }
 

@@ -53,6 +53,8 @@ type Outcome struct {
 	// LeadLost reports that a replica of an application worked after its lease seemed to have ended, and
 	// that no rival could be brought to ask for the lock at that time.
 	LeadLost bool `json:"lead_lost,omitempty"`
+	// Superseded reports that the measurement has played the probe again, so that this run does not stand for it.
+	Superseded bool `json:"-"`
 	// Manual reports that the victim's first lease could be renewed by an explicit call.
 	Manual bool `json:"-"`
 	// Closes reports that the victim's client has a Close method.

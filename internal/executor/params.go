@@ -250,11 +250,11 @@ func untilConnected(p *history.Params, h history.Events) []history.Interval {
 }
 
 // dropUncheckable removes from r.Params the guarantees that even a correct lock could break in this
-// run, and gives the reason for each in r.Unchecked.
+// run.
 func (r *Result) dropUncheckable() {
 	p := r.Guarantees()
 	s := r.Scenario
-	r.Unchecked = map[string]string{}
+	promised := p
 	late := s.World != nil && (s.World.WatchLag > 0 || s.World.PreemptEvery > 0)
 	// FairAfter promises that a waiter is not overtaken by an acquire that began much later. That
 	// cannot hold if watches or goroutines are delayed. For example, c0 waits, and learns late that
@@ -262,7 +262,6 @@ func (r *Result) dropUncheckable() {
 	// StrictOrder promises to keep c0's place even then, so it is still checked.
 	if p.FairAfter > 0 && late && !p.StrictOrder {
 		p.FairAfter = 0
-		r.Unchecked[oracle.Fairness] = "in this world a waiter may learn late of a free lock"
 	}
 	// Recovery promises that overlaps end soon after the store's data was damaged. Uncovered returns
 	// the faults under which even a correct lock may have overlaps. Some of those faults, such as a
@@ -270,7 +269,6 @@ func (r *Result) dropUncheckable() {
 	// time.
 	if p.Recovery > 0 && slices.ContainsFunc(s.Plan.Uncovered(s.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0
-		r.Unchecked[oracle.Recovery] = "stale reads or faulty clocks may cause an overlap at any time"
 	}
 	// To a client with a wrong wall clock a live holder may seem dead, so any try may stay to watch it.
 	wrongClock := p.TryWatch > 0 && slices.ContainsFunc(r.Firings, func(x sim.Firing) bool {
@@ -279,7 +277,7 @@ func (r *Result) dropUncheckable() {
 	if wrongClock {
 		p.TryRoundTrips = 0
 	}
-	if len(r.Unchecked) > 0 || wrongClock {
+	if p != promised {
 		r.Params.Oracle = p.Encode()
 	}
 }

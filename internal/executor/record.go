@@ -44,7 +44,6 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		Params:        d.params(end - since),
 		History:       d.calls.Take(since, end, locks),
 		Requests:      d.Log(since),
-		Oracle:        d.calls.Oracle,
 	}
 	d.faultsMu.Lock()
 	r.Firings = slices.Concat(facts.Planned, d.firings)
@@ -168,8 +167,8 @@ func (d *Driver) maskDetails(h history.Events) {
 }
 
 // completeProbe adds to r what the checker needs only for a probe: the request timeout, an event
-// for each request, and events for the times in which a real server did not respond. It adds
-// nothing for an application.
+// for each request, and the requests that a real server left unanswered. It adds nothing for an
+// application.
 func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
 	if d.subject.Application != nil {
 		// Some requests of an application have nothing to do with its lock. Only the generator
@@ -182,11 +181,18 @@ func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
 		// the checker finds those calls overdue.
 		r.Params.End += time.Hour
 	}
-	events := requestEvents(r.Requests, locks)
+	r.AddEvents(requestEvents(r.Requests, locks))
 	if !d.simulated() {
-		events = append(events, serverStalls(r, world.External(d.subject))...)
+		r.Params.Unanswered = append(r.slowReplies(world.External(d.subject)), r.UnansweredAtFailures()...)
 	}
-	r.AddEvents(events)
+}
+
+// Skip records at the end of r that its script could not test what it was meant to, unless r says so already.
+func (r *Result) Skip(why string) {
+	e := history.Event{At: int64(r.Params.End), Op: history.OpSkip, Phase: history.Info, Detail: why}
+	if !slices.Contains(r.History, e) {
+		r.History = append(slices.Clip(r.History), e)
+	}
 }
 
 // AddEvents merges events that were derived from r.Requests into r.History. It leaves out events
@@ -223,68 +229,6 @@ func requestEvents(requests []wire.Request, locks []string) (h history.Events) {
 		}
 	}
 	return h
-}
-
-// serverStalls returns a pair of OpStall events for each interval in which a real server did not
-// respond, although no fault was active. The checker then does not blame the lock for the delay.
-// These server stalls are unrelated to the stalls of the host.
-//
-// The sign of a server stall is that a request waited at the server for longer than the clients'
-// timeout, and that no later request was answered meanwhile. Requests that the server may hold back
-// on purpose do not count; see waitsAt.
-//
-// The argument external says whether the clients are those of an external subject.
-func serverStalls(r *Result, external bool) (h history.Events) {
-	timeout := r.Params.RequestTimeout
-	last := time.Duration(0) // the end of the previous server stall; the next begins no earlier
-	for i, q := range r.Requests {
-		// The interval [from, to] is the time in which the request waited at the server.
-		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
-		if to == 0 && !external {
-			// The request was never answered. Every request of a lock.Store needs a reply, so assume
-			// that the request waited just longer than the timeout. This is not assumed for an
-			// external subject, because its protocol may have requests that need no reply.
-			to = min(q.Delivered+timeout+1, r.Params.End)
-		}
-		// If the server answered a later request in that interval, it was still working then. So move
-		// the start of the interval to the last such answer.
-		for _, later := range r.Requests[i+1:] {
-			if to-from <= timeout || later.Sent > to {
-				break
-			}
-			if later.Answered > 0 && later.Answered < to {
-				from = max(from, later.Answered)
-			}
-		}
-		// A fault that was active while the request was under way would explain the wait.
-		disturbed := false
-		for _, x := range r.Firings {
-			disturbed = disturbed || x.At <= to && q.Sent <= x.Until
-		}
-		needsReply := q.Delivered > 0 && q.Op != "Wait" && !q.Background
-		overdue := needsReply && to-from > timeout
-		if overdue && !disturbed && !waitsAt(r.History, q) {
-			h = append(h, history.Event{At: int64(from), Op: history.OpStall, Phase: history.Invoke},
-				history.Event{At: int64(to), Op: history.OpStall, Phase: history.OK})
-			last = to
-		}
-	}
-	return h
-}
-
-// waitsAt reports whether the client sent q during an acquire that waits for the lock. The server
-// may hold back the reply to such a request on purpose, until the lock is free.
-func waitsAt(h history.Events, q wire.Request) bool {
-	open := map[int]bool{} // the process numbers (Event.Process) of the client's waiting acquires
-	for _, e := range h {
-		if e.Op == history.OpAcquire && e.Client == q.Client && time.Duration(e.At) <= q.Sent {
-			delete(open, e.Process)
-			if e.Phase == history.Invoke && !e.Try {
-				open[e.Process] = true
-			}
-		}
-	}
-	return len(open) > 0
 }
 
 // CheckExclusion checks the events of the given locks for mutual exclusion. It then removes those

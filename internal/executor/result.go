@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/executor/call"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability"
@@ -40,7 +39,7 @@ type Result struct {
 	// History has the recorded events, ordered by time.
 	History history.Events
 	// Verdict is the checker's judgment of the history. It is zero until the history has been
-	// checked.
+	// checked. Nothing else may change it: whoever knows more adds that to Params or History, and checks again.
 	Verdict verdict.Verdict
 	// Coverage says how much the run tested, for example how many grants it had. It also has the
 	// latencies of the calls.
@@ -66,12 +65,6 @@ type Result struct {
 	Requests []wire.Request
 	// Outcome is nil unless the run is a probe.
 	Outcome *Outcome
-	// Unchecked lists the properties that the lock promises but that this run cannot check. It maps
-	// the name of each property to the reason.
-	Unchecked map[string]string
-	// Oracle has the results of the assertions that a simulated subject makes about its own API;
-	// see subjects.Oracle.
-	Oracle call.OracleChecks
 	// Firings are the faults that fired, with the times at which they began and ended.
 	Firings []sim.Firing
 	// Misses are the faults of a random run's plan that never fired, if the run was asked to list them.
@@ -81,7 +74,7 @@ type Result struct {
 	// goroutines.
 	Stuck string
 	// Interrupted reports that the run was canceled before its end. The verdict then covers the
-	// part that was run, and is never ok.
+	// part that was run, and is never ok. [Result.Interrupt] sets it.
 	Interrupted bool
 	// Bypassed reports that the subject of a live run did not send its requests through its proxy,
 	// so that no network fault could reach it.
@@ -134,6 +127,11 @@ func (r *Result) Violated() *verdict.Property {
 	return first
 }
 
+// Interrupt records that r was canceled at the given true time.
+func (r *Result) Interrupt(at time.Duration) {
+	r.Interrupted, r.Params.InterruptedAt = true, max(1, at)
+}
+
 // Clone returns a copy of r that can be checked again, with another profile or further events, without
 // changing r.
 func (r *Result) Clone() *Result {
@@ -141,6 +139,5 @@ func (r *Result) Clone() *Result {
 	c.History = slices.Clone(r.History)
 	c.Outcome = new(*r.Outcome)
 	c.Scenario.Probe = new(*r.Scenario.Probe)
-	c.Verdict.Symptoms = slices.Clone(r.Verdict.Symptoms)
 	return &c
 }

@@ -180,7 +180,7 @@ func TestRaceOfThreadsIsNotBlamedOnTheDeclaration(t *testing.T) {
 	subject.Contract.SharedByThreads = false
 	r := run(t, subject, watchable, only(script.Threads)).Probes[0]
 	for _, shared := range []bool{false, true} {
-		r.Scenario.Probe.Script, r.Scenario.Probe.Profile.SharedByThreads = "A.acquire+A2.wait", shared
+		r.Scenario.Probe.Script, r.Params.Profile.SharedByThreads = "A.acquire+A2.wait", shared
 		explore.Check(t.Context(), r)
 		if advice := explore.Findings(r)[0].Advice; strings.Contains(advice, "shared_by_threads") != shared {
 			t.Errorf("sharing was measured: %t; the advice is %q", shared, advice)

@@ -4,7 +4,7 @@ package explore
 // so its waits may rest on a guess. It is weighed again whenever the workload has learned more:
 //
 //   - If it has waited as long as the measured profile demands, it counts like any other run.
-//   - Otherwise it is short. Its probe must run again, and only its accusations are kept.
+//   - Otherwise it is short. Its probe must run again, and only its accusations count.
 //   - An accusation that depends on no guess counts at once. Any other is at most shown as unconfirmed.
 
 import (
@@ -46,7 +46,7 @@ func (e *engine) weigh(x *entry) {
 		if r.short {
 			e.keepAccusations(&r, settled)
 		}
-		if !r.short || len(r.Verdict.Symptoms) > 0 {
+		if !r.short || len(r.accusations) > 0 {
 			e.addRun(x, r)
 		}
 	}
@@ -56,7 +56,7 @@ func (e *engine) weigh(x *entry) {
 func (e *engine) revise(x *entry, r run) run {
 	played := r.Result
 	r.Result = played.Clone()
-	r.short = true
+	r.short, r.accusations = true, played.Verdict.Symptoms
 	if !e.Measured {
 		if r.sample && played.Interrupted && len(e.guess.Extremes) == 0 {
 			return r // no guess has been used, and nothing more will be measured
@@ -65,15 +65,9 @@ func (e *engine) revise(x *entry, r run) run {
 		return r
 	}
 	waited := e.workload.Revise(r.Result, e.Profile)
-	switch {
-	case played.Interrupted:
-		// The end of an interrupted history is misleading, so a check may excuse harm but not add any.
-		grave := filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Grade == verdict.GradeViolation })
-		r.Result = played.Clone()
-		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
-			return slices.ContainsFunc(grave, func(o verdict.Symptom) bool { return o.Kind == s.Kind })
-		})
-	case waited && x.plays(played) && r.Outcome.Status == played.Outcome.Status:
+	r.accusations = r.Verdict.Symptoms
+	switch whole := waited && !played.Interrupted && !played.Outcome.Superseded; {
+	case whole && x.plays(played) && r.Outcome.Status == played.Outcome.Status:
 		r.short = false
 	case r.sample:
 		// Its accusations stand (see keepAccusations), so its replay must have the waits that it had.
@@ -81,7 +75,7 @@ func (e *engine) revise(x *entry, r run) run {
 	case !workload.Accuses(r.Result):
 		// What was overdue by the guess is not refuted by a longer limit, but only by a longer wait.
 		r.Result = played.Clone()
-		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, r.hasWaitedLong)
+		r.accusations = filter(played.Verdict.Symptoms, r.hasWaitedLong)
 	default:
 		// A script keeps its events far enough apart for the limits of its own profile, but not for longer ones.
 		// So a violation that only the new limits show needs a whole run to confirm it.
@@ -107,11 +101,11 @@ func accusesOf(r *executor.Result, s verdict.Symptom) bool {
 	})
 }
 
-// keepAccusations leaves the short run r only the symptoms that are worth reporting, and marks those as
+// keepAccusations lets only those symptoms of the short run r count that are worth reporting, and marks those as
 // guessed that depend on its waits. settled says that a whole run has judged the probe, or that none will.
 // A whole run refutes what a longer wait undoes, but not harm, which may come from a rare race.
 func (e *engine) keepAccusations(r *run, settled bool) {
-	r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
+	r.accusations = filter(r.accusations, func(s verdict.Symptom) bool {
 		// A sample has waited for as long as anything may take, although only the profile can say how long that is.
 		if r.dependsOnWaits(s) && !(r.sample && e.Measured) {
 			r.guessed = append(r.guessed, s)
@@ -123,10 +117,6 @@ func (e *engine) keepAccusations(r *run, settled bool) {
 		}
 		return s.Violates()
 	})
-	if v := r.Verdict; len(v.Symptoms) > 0 && !slices.ContainsFunc(v.Symptoms, verdict.Symptom.Violates) {
-		r.Outcome.Status = executor.ProbeUnknown
-		r.Outcome.Reason = v.Symptoms[0].Detail
-	}
 }
 
 // isGuessed reports whether the symptom s of r rests on a guess.

@@ -87,6 +87,9 @@ func (q earlyQueue) run(t *testing.T, backendName string, c explore.Config) (s *
 	synctest.Test(t, func(t *testing.T) {
 		s, err = explore.RunWorkload(t.Context(), q, subjects.Subject{}, scenario.Scenario{Backend: backendName}, c)
 	})
+	if err == nil {
+		wantCheckersVerdicts(t, s)
+	}
 	return s, int(q.played.Load()), err
 }
 
@@ -110,6 +113,7 @@ func TestShortRunPassesNothingAndKeepsWhatNoWaitExplains(t *testing.T) {
 		{[]string{failsToStart, runsOnce}, verdict.Violation},
 		{[]string{losesTask, runsOnce}, verdict.OK},
 		{[]string{losesTask}, verdict.Violation},
+		{[]string{"task! c2 10-11 Task=c; task! c1 12-13 Task=c;" + losesTask, runsOnce}, verdict.Violation},
 	} {
 		s, _, err := firstIsEarly(c.runs...).run(t, "nats", explore.Config{})
 		if err != nil {

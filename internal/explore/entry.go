@@ -80,7 +80,7 @@ func (x *entry) Optional() bool { return x.optional }
 func (x *entry) SetOptional(optional bool) { x.optional = optional }
 
 func (x *entry) Selected() bool {
-	accuses := func(r run) bool { return workload.Accuses(r.Result) }
+	accuses := func(r run) bool { return r.short || workload.Accuses(r.Result) } // a short run is kept only if it accuses
 	return !x.skipped && (!x.optional || x.suspect != nil || slices.ContainsFunc(x.runs, accuses))
 }
 
@@ -101,8 +101,17 @@ type run struct {
 	sample bool
 	// short is set if the run may have waited too little, and so does not show that its probe passes.
 	short bool
-	// guessed has the symptoms of a short run that rest on a guess. They confirm nothing.
-	guessed []verdict.Symptom
+	// accusations has those symptoms of a short run that count. guessed has those that rest on a guess, and so
+	// confirm nothing.
+	accusations, guessed []verdict.Symptom
+}
+
+// symptoms returns the symptoms in the verdict of r that count for its probe.
+func (r run) symptoms() []verdict.Symptom {
+	if r.short {
+		return r.accusations
+	}
+	return r.Verdict.Symptoms
 }
 
 func (r run) whole() bool { return !r.short }
@@ -127,7 +136,7 @@ func countUndecided(runs []run) int {
 // doubt returns the detail of a symptom of r that would be a violation if it were decided. ok is false
 // if r has no such symptom.
 func (r run) doubt() (detail string, ok bool) {
-	for _, s := range r.Verdict.Symptoms {
+	for _, s := range r.symptoms() {
 		if s.Undecided && s.Grade == verdict.GradeViolation {
 			return s.Detail, true
 		}
@@ -141,7 +150,7 @@ func (r run) doubt() (detail string, ok bool) {
 // limitation does unless the status of r is unknown, because the probe is then normally run again.
 func (x *entry) add(r run) []*failure {
 	known := len(x.failures)
-	for _, s := range r.Verdict.Symptoms {
+	for _, s := range r.symptoms() {
 		if s.Undecided || !s.Violates() && r.Outcome.Status == executor.ProbeUnknown {
 			continue
 		}
@@ -172,7 +181,7 @@ func (x *entry) Pending() bool { return x.job != nil && !x.Ran() }
 
 // hasEvidence reports whether a run has shown anything that may count against the lock.
 func (x *entry) hasEvidence() bool {
-	return x.suspect != nil || slices.ContainsFunc(x.runs, func(r run) bool { return len(r.Verdict.Symptoms) > 0 })
+	return x.suspect != nil || slices.ContainsFunc(x.runs, func(r run) bool { return len(r.symptoms()) > 0 })
 }
 
 // undecided reports whether the probe has run, and needs another run to be decided.
@@ -197,8 +206,8 @@ func (x *entry) undecided() bool {
 // followed the fault in another run. No run clears up a symptom that the checker has marked as Suspect.
 func (x *entry) doubt() (detail string, in *executor.Result) {
 	for _, doubtful := range x.runs {
-		if i := slices.IndexFunc(doubtful.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Suspect }); i >= 0 {
-			return doubtful.Verdict.Symptoms[i].Detail, doubtful.Result
+		if i := slices.IndexFunc(doubtful.symptoms(), func(s verdict.Symptom) bool { return s.Suspect }); i >= 0 {
+			return doubtful.symptoms()[i].Detail, doubtful.Result
 		}
 		clears := func(r run) bool {
 			_, alike := r.doubt()

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	gocmp "github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/fault"
@@ -25,6 +26,7 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -122,7 +124,21 @@ func (q fakeQueue) explore(ctx context.Context, t rapid.TB, backendName string, 
 	if err != nil {
 		t.Fatal(err)
 	}
+	wantCheckersVerdicts(t, s)
 	return s
+}
+
+// wantCheckersVerdicts checks that each run of s that can be saved has the verdict that follows from its history.
+func wantCheckersVerdicts(t rapid.TB, s *explore.Summary) {
+	t.Helper()
+	for _, r := range append(slices.Clip(s.Probes), s.Doubtful) {
+		if r == nil || len(r.History) == 0 {
+			continue
+		}
+		if diff := gocmp.Diff(r.Verdict, linearizability.Check(context.Background(), r.Params, r.History)); diff != "" {
+			t.Errorf("%s has another verdict than its history:\n%s", r.Scenario.Probe.Name(), diff)
+		}
+	}
 }
 
 // updateBaseline writes a baseline for s. It returns the first ID of each line, and all IDs.

@@ -201,8 +201,8 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 	f.Runs = len(g.runs())
 	f.Unconfirmed = e.grave(g.symptom) && !g.confirmed
 	if e.Strict {
-		f.Grade = verdict.GradeViolation
-		f.Symptom.Grade = verdict.GradeViolation
+		f.Symptom = f.Symptom.Strictly()
+		f.Grade = f.Symptom.Grade
 	}
 	var kinds []verdict.SymptomKind
 	for _, m := range g.members {
@@ -319,9 +319,7 @@ func (e *engine) summarize() *Summary {
 	e.addFacts(s)
 	s.Incomplete = cmp.Or(s.Incomplete, e.unreachedName())
 	if e.Strict {
-		for _, r := range s.Probes {
-			makeStrict(r)
-		}
+		s.checkStrictly()
 	}
 	return s
 }
@@ -377,7 +375,7 @@ func (x *entry) hiddenDoubt() (why string, in *executor.Result) {
 		why = x.suspect.Outcome.Reason
 		in = x.suspect
 	}
-	if in == nil || x.Is(executor.ProbeUnknown) && !doubtsOnlyWarnings(x.Result().Verdict) {
+	if in == nil || x.Is(executor.ProbeUnknown) && x.Result().Verdict.Verdict != verdict.OK {
 		return "", nil
 	}
 	return x.probe.Name() + " is undecided: " + why, in
@@ -400,7 +398,7 @@ func (e *engine) noteSeen() {
 	probes := map[string][]string{} // the names of the probes, by the format of their line
 	for _, x := range e.selected() {
 		for _, r := range x.runs {
-			for _, s := range r.Verdict.Symptoms {
+			for _, s := range r.symptoms() {
 				var format string
 				switch {
 				case s.Undecided && workload.Harms(s) && !found[s.Kind]:

@@ -14,7 +14,6 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/limits"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A job is one run of a probe that is waiting in the queue or in progress.
@@ -65,8 +64,7 @@ func newCheckingPlayer(w workload.Workload, subject subjects.Subject, s scenario
 }
 
 // play plays and checks the probe of s. With an error, the result has what happened until then, or
-// is nil. If the end of ctx has interrupted the probe, the result keeps only the harm that came
-// before; see cutShort.
+// is nil. If the end of ctx has interrupted the probe, only what came before is checked.
 func (p checkingPlayer) play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
 	interrupt := make(chan time.Time, 1)
 	defer context.AfterFunc(ctx, func() { interrupt <- time.Now() })()
@@ -76,10 +74,12 @@ func (p checkingPlayer) play(ctx context.Context, s scenario.Scenario, a workloa
 		if r.Params.Profile == nil {
 			r.Params.Profile = new(s.Probe.Profile)
 		}
-		workload.Judge(ctx, r)
 		if interrupted {
-			cutShort(r, time.Since(<-interrupt))
+			// The run ended before now, so this estimate can only be too early, which is safe. Subtract a
+			// margin too, because the interrupt may have been noticed late.
+			r.Interrupt(r.Params.End - time.Since(<-interrupt) - limits.LongStall(r.Params.TTL))
 		}
+		workload.Judge(ctx, r)
 	}
 	return r, err
 }
@@ -120,33 +120,4 @@ func latency(r *executor.Result) time.Duration {
 	}
 	slices.Sort(all)
 	return all[len(all)/4]
-}
-
-// cutShort marks the checked run r as interrupted, and leaves it only the harm that was done before the
-// interrupt. ago is how long ago the interrupt came.
-//
-// An interrupt cancels calls and kills processes, and the history does not say so. For example, c0
-// is killed, the server ends its session, and c1 is granted the lock while c0 still seems to hold
-// it. Liveness is not judged at all, because what was missing might still have come.
-//
-// The time of a symptom does not tell whether its harm began before the interrupt. For example, c0
-// and c1 both work until the interrupt kills them, and the symptom has the time at which their
-// overlap ends. So cutShort checks the history again, as it stood before the interrupt.
-func cutShort(r *executor.Result, ago time.Duration) {
-	r.Interrupted = true
-	// Estimate when the interrupt came, on the clock of the run. The run ended before now, so
-	// Params.End - ago can only be too early, which is safe. Subtract a margin too, because the
-	// interrupt may have been noticed late.
-	before := r.Params.End - ago - limits.LongStall(r.Params.TTL)
-	part := workload.Until(r, max(0, before))
-	all := r.Verdict.Symptoms
-	r.Verdict = part.Verdict
-	r.Outcome.Status = part.Outcome.Status
-	r.Outcome.Reason = part.Outcome.Reason
-	r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
-		// Keep a symptom only if the whole history has one of its kind too. Otherwise it was caused by
-		// cutting the history off.
-		stays := slices.ContainsFunc(all, func(o verdict.Symptom) bool { return o.Kind == s.Kind })
-		return stays && workload.Harms(s) && !isLiveness(r, s)
-	})
 }

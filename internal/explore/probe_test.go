@@ -367,8 +367,10 @@ func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
 	wantVerdict(t, &explore.Summary{}, verdict.Unknown)
 
 	stalled := result(1, executor.ProbeUnknown)
+	stalled.Verdict.Verdict = verdict.OK
 	stalled.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.Blocked, Grade: verdict.GradeWarning, Undecided: true}}
 	wantVerdict(t, &explore.Summary{Probes: []*executor.Result{ok, stalled}}, verdict.OK)
+	stalled.Verdict.Verdict = verdict.Unknown
 	stalled.Verdict.Symptoms = append(stalled.Verdict.Symptoms, verdict.Symptom{Kind: verdict.Stuck, Undecided: true})
 	wantVerdict(t, &explore.Summary{Probes: []*executor.Result{ok, stalled}}, verdict.Unknown)
 }

@@ -237,7 +237,7 @@ func TestSummaryKeepsTheRunThatIsInDoubt(t *testing.T) {
 		first.Outcome.Status = executor.ProbeUnknown
 		second := e.resultOf(x.probe, later...)
 		if later != nil {
-			second.Outcome.Status = executor.ProbeUnknown
+			second.Outcome.Status, second.Verdict.Verdict = executor.ProbeUnknown, verdict.OK
 		}
 		err := errors.Join(e.finish(x, first, nil), e.finish(x, second, nil))
 		s := e.summarize()

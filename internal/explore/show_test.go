@@ -146,21 +146,21 @@ func (e *engine) libraryRun(t *testing.T, name, events string) *executor.Result 
 	return r
 }
 
-// An interrupt kills the clients, so a second check may excuse what the first has kept, but must add nothing.
-func TestInterruptedEarlyRunIsOnlyExcused(t *testing.T) {
-	two := []verdict.Symptom{{Kind: verdict.TwoHolders, Grade: verdict.GradeViolation}}
+// An interrupt kills the clients, so a second check must not find the overlap that follows it.
+func TestInterruptedEarlyRunKeepsOnlyEarlierHarm(t *testing.T) {
 	for _, c := range []struct {
-		events string
-		kept   []verdict.Symptom
-		want   int
-	}{{atOnce, two, 1}, {atOnce, nil, 0}, {inTurn, two, 0}} {
+		events    string
+		interrupt time.Duration
+		want      int
+	}{{atOnce, 7, 1}, {atOnce, 3, 0}, {inTurn, 7, 0}} {
 		e := testEngine()
 		e.Profile.Takeover, e.Measured = history.Duration(time.Second), true
 		r := e.libraryRun(t, "A.acquire", c.events)
-		r.Interrupted, r.Verdict.Symptoms = true, c.kept
+		r.Interrupt(c.interrupt)
+		workload.Judge(t.Context(), r)
 		e.addEarly(r)
 		if s := e.summarize(); len(s.Findings) != c.want {
-			t.Errorf("%s, of which %v was kept: findings %+v", c.events, c.kept, s.Findings)
+			t.Errorf("%s, interrupted at %d: findings %+v", c.events, c.interrupt, s.Findings)
 		}
 	}
 }

@@ -37,10 +37,11 @@ func overlapFrom(t *testing.T, rivalFrom time.Duration) *executor.Result {
 }
 
 func TestInterruptKeepsAnOverlapThatIsStillGoingOn(t *testing.T) {
-	const ago = 2 * time.Second
+	const ago = 2300 * time.Millisecond
 	for rivalFrom, want := range map[time.Duration]int{time.Second: 1, 7 * time.Second: 0} {
 		r := overlapFrom(t, rivalFrom)
-		cutShort(r, ago)
+		r.Interrupt(r.Params.End - ago)
+		Check(t.Context(), r)
 		if len(Findings(r)) != want {
 			t.Errorf("c1 works from %s: symptoms %+v", rivalFrom, r.Verdict.Symptoms)
 		}

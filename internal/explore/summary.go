@@ -123,18 +123,12 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	return verdict.OK, ""
 }
 
-// Undecided returns the unknown probes that keep the verdict from being OK.
+// Undecided returns the unknown probes that keep the verdict from being OK. One in which only a warning is in
+// doubt does not.
 func (s *Summary) Undecided() []*executor.Result {
 	return filter(s.Probes, func(r *executor.Result) bool {
-		return r.Outcome.Status == executor.ProbeUnknown && !doubtsOnlyWarnings(r.Verdict)
+		return r.Outcome.Status == executor.ProbeUnknown && r.Verdict.Verdict != verdict.OK
 	})
-}
-
-// doubtsOnlyWarnings reports whether the unknown verdict v would be a warning at worst if it were
-// decided. A warning would not fail the run either.
-func doubtsOnlyWarnings(v verdict.Verdict) bool {
-	graver := func(s verdict.Symptom) bool { return s.Grade == verdict.GradeViolation }
-	return v.Vacuous == "" && len(v.Symptoms) > 0 && !slices.ContainsFunc(v.Symptoms, graver)
 }
 
 // mayBePoll reports whether the fault of r may have missed its request only because that request

@@ -24,6 +24,7 @@ import (
 //	acquire c1 3-4 fail Holder=0  another phase, and fields of Event
 //	expire c0 9                   a single event
 //	paused c0 5-7                 also "disturbed c0 5-7", "outage c0 5-7", "denied c0 5-7" and "stall c-1 5-7"
+//	unanswered c0 5-7             an element of Params.Unanswered
 //	round-trip c0 5               the next element of Params.RoundTrips
 //	cut! c0 5-7                   a fault (see [Fault]), or an event that occurs only in probes
 //	lost-writes c-1 5-5           an element of Params.LostWrites
@@ -167,6 +168,8 @@ func (s *scriptState) interval(kind string, i history.Interval) {
 		s.p.Disturbed = append(s.p.Disturbed, i)
 	case "outage":
 		s.p.Outages = append(s.p.Outages, i)
+	case "unanswered":
+		s.p.Unanswered = append(s.p.Unanswered, i)
 	case "denied":
 		s.p.Denials = append(s.p.Denials, i)
 	case "round-trip":

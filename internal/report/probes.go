@@ -54,6 +54,8 @@ func probeView(r *executor.Result) *view {
 		v.Verdict = verdict.Violation
 	case r.Interrupted:
 		v.Verdict, v.Warnings = verdict.Unknown, []string{"interrupted"}
+	case status == executor.ProbeUnknown && r.Verdict.Verdict == verdict.OK: // only a warning is in doubt
+		v.Warnings = []string{"undecided: " + r.Outcome.Reason}
 	case status == executor.ProbeUnknown:
 		v.Verdict, v.Warnings = verdict.Unknown, []string{clauses(string(status), r.Outcome.Reason)}
 	case status == executor.ProbeNotReached:

@@ -59,8 +59,9 @@ func verdictOf(r *executor.Result) verdictFile {
 	if r.Outcome != nil {
 		outcome := *r.Outcome
 		outcome.Reason = clean(outcome.Reason)
-		v.Outcome, v.Symptoms = &outcome, cleanSymptoms(v.Symptoms...)
+		v.Outcome = &outcome
 	}
+	v.Symptoms = cleanSymptoms(v.Symptoms...)
 	return v
 }
 

@@ -17,9 +17,6 @@ import (
 func runView(r *executor.Result) *view {
 	s := search.Summarize(r)
 	s.Verdict, s.Vacuous, s.Base.TTL = r.Verdict.Verdict, r.Verdict.Vacuous, scenario.Duration(r.Params.TTL)
-	if r.Interrupted {
-		s.Verdict = verdict.Worst(s.Verdict, verdict.Unknown)
-	}
 	return seedsView(s)
 }
 

@@ -187,6 +187,9 @@ func (e *entry) Evidence() string {
 	if s := e.Run.Scenario; s.ShrunkFrom != nil {
 		parts[0] += " with " + humanize.Counted(s.Clients, "client") + " and " + humanize.Counted(len(s.Plan), "fault")
 	}
+	if features := e.Run.Scenario.Features; len(features) > 0 {
+		parts = append(parts, "features: "+strings.Join(features, ", "))
+	}
 	if e.Runs > 1 || e.ID != "" && e.Grade == verdict.GradeViolation {
 		parts = append(parts, "seen in "+humanize.Count(e.Shown)+" of "+humanize.Counted(e.Runs, "run")+explore.Needs(e.Earlier))
 	}

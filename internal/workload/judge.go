@@ -20,14 +20,17 @@ import (
 // Judge checks the history of the probe run r, and sets r's verdict and status. It finishes even if
 // ctx has ended, so that an interrupted exploration keeps the results that it has.
 func Judge(ctx context.Context, r *executor.Result) {
-	r.Verdict = linearizability.Check(context.WithoutCancel(ctx), r.Params, r.History)
-	v := &r.Verdict
 	o := r.Outcome
-	if !mayShareByDesign(r.Scenario.Probe) {
-		for i := range v.Symptoms {
-			v.Symptoms[i].Declare.SharedByThreads = false
-		}
+	if o.Status == executor.ProbeNotReached {
+		r.Skip("the fault did not hit what the probe aimed at")
 	}
+	// The measurement looks for threads that share the lock with script.Threads. Any other script knows the
+	// answer. The script is empty if the history came without its scenario; see explore.Check.
+	if p := r.Scenario.Probe; r.Params.Kind == history.KindLibrary && p.Script != "" {
+		r.Params.ThreadsExclude = p.Script != script.Threads && !r.Params.Profile.SharedByThreads
+	}
+	r.Verdict = linearizability.Check(context.WithoutCancel(ctx), r.Params, r.History)
+	v := r.Verdict
 	// Where the status depends on a symptom, only v.Symptoms[0] is used, because the checker lists
 	// the gravest symptom first.
 	switch {
@@ -39,7 +42,7 @@ func Judge(ctx context.Context, r *executor.Result) {
 		o.Reason = NotInProtocol
 	case o.Status == executor.ProbeNotReached:
 		o.Reason = "the victim did not send that request"
-	case v.Verdict == verdict.Unknown && len(v.Symptoms) > 0 && v.Symptoms[0].Undecided:
+	case len(v.Symptoms) > 0 && v.Symptoms[0].Undecided:
 		o.Status = executor.ProbeUnknown
 		o.Reason = v.Symptoms[0].Detail
 	case v.Verdict == verdict.Unknown:
@@ -52,23 +55,6 @@ func Judge(ctx context.Context, r *executor.Result) {
 	case o.Status != executor.ProbeNoTakeover:
 		o.Status = executor.ProbeOK
 	}
-}
-
-// mayShareByDesign reports whether the lock of the probe p might let two threads of a client hold it
-// at once on purpose.
-//
-// When the checker sees two such threads, it suggests that the user declare the sharing in the
-// lock's contract (SharedByThreads), which makes the violation go away. Judge withdraws that
-// suggestion if this function returns false. The sharing is then a bug, and the declaration would
-// hide it.
-func mayShareByDesign(p *script.Probe) bool {
-	// p.Profile.SharedByThreads is set if the contract declares such sharing, or if the measurement
-	// has seen it. The measurement looks for it with script.Threads. The profile does not have the
-	// answer yet when that script runs, so assume that sharing is possible.
-	//
-	// An empty script means that the history came without its scenario (see explore.Check). Nothing
-	// is known about the lock then.
-	return p.Profile.SharedByThreads || p.Script == script.Threads || p.Script == ""
 }
 
 // Shows reports whether the checked run r has a symptom of the given kind. Symptoms that the

@@ -64,6 +64,12 @@ const LacksSkewTolerance = "a defense against more clock skew than it declares"
 // Violates reports whether the symptom makes the verdict a violation.
 func (s Symptom) Violates() bool { return s.Grade == GradeViolation && !s.Undecided }
 
+// Strictly returns s as it counts with history.Params.Strict, which makes every warning and limitation a violation.
+func (s Symptom) Strictly() Symptom {
+	s.Grade = GradeViolation
+	return s
+}
+
 // Result returns the result that s gives its property, for [Property.SetResult]. An undecided symptom gives
 // Unknown. Any other gives Violation, which is informational for a warning or a limitation, because those
 // do not fail a run.

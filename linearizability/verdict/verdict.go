@@ -2,8 +2,7 @@
 //
 // A [Verdict] has an overall [Status], and a [Property] with the result for each guarantee, such as
 // mutual exclusion. Each property has [Evidence], which says how often it had the chance to fail.
-// The verdict of a probe, which is a short script of calls and faults, also has a [Symptom] for
-// each way in which the probe broke a rule. Begin with [Verdict].
+// A verdict also has a [Symptom] for each way in which the run broke a rule. Begin with [Verdict].
 //
 // docs/reference/checker.md specifies the rules, and docs/reference/promises.md lists the
 // promises. Times are true times: they count from the start of the run, and do not depend on any
@@ -118,6 +117,10 @@ const (
 // Only the verdict of a race with such a call has it.
 const Expectations = "expectations"
 
+// APIContract is the name of the property that each call does what the subject's API documents. Only the
+// verdict of a history with history.Params.Assertions has it.
+const APIContract = "api-contract"
+
 // The names of the properties that a lock may promise, which docs/reference/promises.md lists.
 const (
 	LockLinearizability     = "lock-linearizability"
@@ -156,8 +159,7 @@ type Property struct {
 	Detail string `json:"detail"`
 	// Lacks is set if something went wrong that is only a limitation, so that the property has not
 	// failed. It names what the lock would need to avoid the limitation, such as "a deadline". Detail
-	// then describes what went wrong. The verdict of a probe has its limitations in Verdict.Symptoms
-	// instead.
+	// then describes what went wrong.
 	Lacks string `json:"lacks,omitempty"`
 	// Evidence counts the chances that the property had to fail.
 	Evidence
@@ -184,8 +186,8 @@ type Verdict struct {
 	// Malformed is the reason why the history could not be checked, or "" if the history is valid.
 	Malformed string `json:"malformed,omitempty"`
 	// Vacuous, if not empty, is the reason why the run shows too little to pass, although nothing
-	// failed. For example, a probe skipped a step, or no safety property had the chance to fail in
-	// a random run. The verdict is then Unknown.
+	// failed. For example, the run was interrupted, a probe skipped a step, or no safety property had the
+	// chance to fail in a random run. The verdict is then Unknown.
 	Vacuous string `json:"vacuous,omitempty"`
 	// StoreContractBroken means that faults made the store violate its own guarantees, so a
 	// violation need not be a bug in the lock, unless its property has DespiteStore set.
@@ -194,8 +196,7 @@ type Verdict struct {
 	// They are ordered by class: Safety, Notice, Liveness. A history of tasks has other properties:
 	// see [RunsOnce].
 	Properties []Property `json:"properties"`
-	// Symptoms lists what went wrong in a probe, the gravest symptom first. It is nil for other
-	// runs.
+	// Symptoms lists what went wrong, the gravest symptom first.
 	Symptoms []Symptom `json:"symptoms,omitempty"`
 }
 

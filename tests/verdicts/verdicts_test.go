@@ -44,6 +44,9 @@ func TestVerdicts(t *testing.T) {
 				t.Fatalf("malformed history: %s", v.Malformed)
 			}
 			checkCitations(t, v, events)
+			if !params.Kind.IsProbe() {
+				v.Symptoms = nil // the row of a random run lists its properties
+			}
 			if grade, rules := gradeOf(v), failedRules(v); grade != e.grade || rules != e.rules {
 				t.Errorf("got %s [%s], want %s [%s]", grade, rules, e.grade, e.rules)
 			}

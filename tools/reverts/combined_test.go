@@ -13,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/internal/oracle"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
-	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -23,19 +22,19 @@ import (
 var breakages = []struct{ name, faults, property, file, old, replacement string }{
 	{"observations-forgotten", "all", verdict.Progress,
 		"core_table.go", `before.revision == now.revision`, `$0 && !UNDONE`},
-	{"canceled-context-frees-nothing", "all", random.APIContract,
+	{"canceled-context-frees-nothing", "all", verdict.APIContract,
 		"client.go", `if ctx.Err() == nil {`, `if ctx.Err() == nil || UNDONE {`},
-	{"election-frees-at-once", "all", random.APIContract,
+	{"election-frees-at-once", "all", verdict.APIContract,
 		"election/run.go", `!e.cfg.ReleaseOnCancel`, `$0 && !UNDONE`},
-	{"close-frees-under-do", "all", random.APIContract,
+	{"close-frees-under-do", "all", verdict.APIContract,
 		"release.go", `if l.o.scoped`, `$0 && !UNDONE`},
-	{"close-leaves-waiter", "all", random.APIContract,
+	{"close-leaves-waiter", "all", verdict.APIContract,
 		"pending.go", `last != nil || h.doubts > 0`, `($0) && !(UNDONE && a.c.onClose.isStopped())`},
 	{"deleted-record-unnoticed", "remove-record", oracle.Recovery,
 		"core.go", `if !v.names(h.holder.ID) {`, unnoticed},
 	{"lost-write-unnoticed", "lost-write", oracle.Recovery,
 		"core.go", `if !v.names(h.holder.ID) {`, unnoticed},
-	{"renew-after-release", "all", random.APIContract,
+	{"renew-after-release", "all", verdict.APIContract,
 		"lease.go", `err = ended`, `$0; if UNDONE && ended == ErrReleased && ctx.Err() == nil { err = nil }`},
 }
 

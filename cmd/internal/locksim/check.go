@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/safefile"
@@ -94,6 +95,7 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 	}
 	r.Params = read.params
 	r.History = read.events
+	completeHeader(r)
 	for _, s := range set {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {
@@ -122,6 +124,16 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 		}
 	}
 	return report.Section{Result: r, Folder: folder}, nil
+}
+
+// completeHeader adds to the header of r what earlier versions recorded only in the other files of a run folder.
+func completeHeader(r *executor.Result) {
+	if r.Interrupted && r.Params.InterruptedAt == 0 {
+		r.Interrupt(r.Params.End)
+	}
+	if r.Params.Kind == history.KindLibrary && !scenario.Simulated(r.Scenario.Backend) && len(r.Params.Unanswered) == 0 {
+		r.Params.Unanswered = r.UnansweredAtFailures()
+	}
 }
 
 // historyPath returns the path of the history file. If path is a run folder, it also reads the rest of the record

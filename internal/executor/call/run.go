@@ -29,25 +29,9 @@ type Run struct {
 	deadlines [2]atomic.Bool
 	// started has a key for each client that has had a process. The key is the client's index.
 	started sync.Map
-	// Oracle has the results of the assertions that a simulated subject makes about its own API. It
-	// needs no mutex, because the simulator runs one goroutine at a time.
-	Oracle OracleChecks
-}
-
-// OracleChecks sums up the assertions that a subject has made through subjects.Oracle.Check. With
-// these assertions, a simulated subject checks results of its own API that the history does not
-// record.
-type OracleChecks struct {
-	// Checked is the number of assertions that were made.
-	Checked int
-	// Failed is the number of assertions that failed. If it is 0, the fields below are zero too.
-	Failed int
-	// At is the true time of the first failure.
-	At time.Duration
-	// Client is the index of the client that made the first failed assertion.
-	Client int
-	// Detail is the message of the first failed assertion.
-	Detail string
+	// Assertions has the results of subjects.Oracle.Check. It needs no mutex, because the simulator runs
+	// one goroutine at a time.
+	Assertions history.Assertions
 }
 
 // NewRun returns a Run with an empty history. The first callback, now, returns the true time. The

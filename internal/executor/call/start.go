@@ -65,10 +65,10 @@ func (o oracle) Local() time.Duration { return o.node.Local() }
 // Wall returns the time that the client's wall clock would show if that clock were exact.
 func (o oracle) Wall() time.Duration { return sim.Epoch + o.w.Now() }
 
-// Check counts one assertion of the subject in Run.Oracle, and keeps the message if the assertion
+// Check counts one assertion of the subject in Run.Assertions, and keeps the message if the assertion
 // is the first to fail. It ignores the assertions of a client that has crashed.
 func (o oracle) Check(ok bool, format string, args ...any) {
-	k := &o.c.run.Oracle
+	k := &o.c.run.Assertions
 	if o.c.Crashed() {
 		return
 	}
@@ -78,7 +78,7 @@ func (o oracle) Check(ok bool, format string, args ...any) {
 	}
 	k.Failed++
 	if k.Failed == 1 {
-		k.At = o.w.Now()
+		k.At = history.Duration(o.w.Now())
 		k.Client = o.c.index
 		k.Detail = fmt.Sprintf(format, args...)
 	}

@@ -102,7 +102,7 @@ func (f Finding) Interval() (from, to time.Duration) {
 }
 
 // OfRun returns the finding of a random run that did not pass. Its symptom is the property that
-// decides the verdict, and any other violated properties accompany it. The finding is unconfirmed if
+// decides the verdict, and any other violations accompany it. The finding is unconfirmed if
 // the checker could not decide that property. ok is false if no property is violated or undecided.
 func OfRun(r *executor.Result) (f Finding, ok bool) {
 	p, ok := verdict.Decisive(r.Verdict.Properties, r.Verdict.Verdict)
@@ -132,6 +132,11 @@ func OfRun(r *executor.Result) (f Finding, ok bool) {
 		if other.Verdict == verdict.Violation && !other.Informational && other.Name != p.Name {
 			f.Accompanying = append(f.Accompanying, verdict.SymptomKind(other.Name))
 		}
+	}
+	// The property describes only its first violation.
+	violations := slices.DeleteFunc(slices.Clone(r.Verdict.Symptoms), func(s verdict.Symptom) bool { return s.Property != p.Name || !s.Violates() })
+	for _, s := range violations[min(1, len(violations)):] {
+		f.Accompanying = append(f.Accompanying, s.Kind)
 	}
 	return f, true
 }

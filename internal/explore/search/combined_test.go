@@ -86,8 +86,9 @@ func TestCombinedViolationIsShrunkToItsFeature(t *testing.T) {
 	if r, err = Shrink(t.Context(), tested, r); err != nil {
 		t.Fatal(err)
 	}
-	if p, _ := r.Verdict.Property(random.APIContract); r.Verdict.Verdict != verdict.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: warning") {
-		t.Errorf("the verdict is %s: %s", r.Verdict.Verdict, p.Detail)
+	p, _ := r.Verdict.Property(verdict.APIContract)
+	if r.Verdict.Verdict != verdict.Violation || !strings.Contains(p.Detail, "broke a claim") || !slices.Equal(r.Scenario.Features, []string{"warning"}) {
+		t.Errorf("the verdict with %q is %s: %s", r.Scenario.Features, r.Verdict.Verdict, p.Detail)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -134,12 +134,13 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 		// because an error would end a whole campaign.
 		o.result = o.Record(0, o.locks, true)
 		o.result.Stuck = err.Error()
+		o.result.Params.Hung = innermostFrame(o.result.Stuck)
 	case err != nil && (ctx.Err() == nil || o.result == nil):
 		// The run failed, or was interrupted before there was anything to check.
 		return nil, err
 	case err != nil:
 		// ctx has ended. Check the part that was run, with a context that is not canceled.
-		o.result.Interrupted = true
+		o.result.Interrupt(o.result.Params.End)
 		o.result.TraceHash = 0 // the hash of a part of a run cannot be compared with any other
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -150,7 +151,10 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	if !rn.LogRequests && scenario.Simulated(s.Backend) {
 		r.Requests = nil // an outline is of no use to a report
 	}
-	check(ctx, featured, r)
+	if o.missedLongHold {
+		r.Skip("c0 was not granted the lock before the faults began, so no long hold was tested")
+	}
+	r.Verdict, r.Coverage = linearizability.CheckWithCoverage(ctx, r.Params, r.History)
 	o.explain(r)
 	r.Counters.Wall = time.Since(began)
 	return r, nil
@@ -230,10 +234,6 @@ func (o *orchestrator) play(d *executor.Driver) error {
 // explain adds to the checked result r what the history alone does not show. If r has a violation,
 // that includes the cause and the requests that led to the violation.
 func (o *orchestrator) explain(r *executor.Result) {
-	if o.missedLongHold && r.Verdict.Verdict == verdict.OK {
-		override(r, verdict.Progress, verdict.Unknown,
-			"c0 was not granted the lock before the faults began, so no long hold was tested")
-	}
 	// A lock that connects to the server without its proxies is out of reach of the faults that a
 	// proxy injects. Other faults, such as a crash, still work. So report a bypass only if the plan
 	// has a fault that needs a proxy.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -134,7 +133,7 @@ func TestLostWritesAreRecorded(t *testing.T) {
 		t.Errorf("writes were lost at %v", at)
 	}
 	s.Plan = append(s.Plan, fault.Fault{Effect: fault.StaleRead, Target: fault.Store, Start: 8 * time.Second, Duration: time.Second, Amount: 1})
-	if p, _ := simulated(t, s).Verdict.Property(oracle.Recovery); !strings.HasPrefix(p.Detail, "cannot be checked") {
+	if p, _ := simulated(t, s).Verdict.Property(oracle.Recovery); !p.Unpromised {
 		t.Errorf("with stale reads, recovery is %v: %s", p.Verdict, p.Detail)
 	}
 }

@@ -206,7 +206,7 @@ func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, hold, wai
 		if crashed := d.Now(); !stolen && waiter.Wait(wait) {
 			found.takeover = d.Now() - crashed
 		}
-		found.renewed = reportsRenewals(d.Record(0, []string{name}, false).History)
+		found.renewed = slices.ContainsFunc(d.Record(0, []string{name}, false).History, func(e history.Event) bool { return e.Op == history.OpRenew })
 		return err
 	}
 	lab := executor.Lab{Backends: c.stores}

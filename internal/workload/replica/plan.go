@@ -234,19 +234,14 @@ func (e *Planner) excuseMissingTakeovers() {
 	}
 	missed := func(s verdict.Symptom) bool { return s.Kind == verdict.Stuck && s.Violates() }
 	for _, r := range e.Crashes[:len(e.Crashes)-1] {
-		v := &r.Verdict
-		i := slices.IndexFunc(v.Symptoms, missed)
-		if i < 0 {
+		if !slices.ContainsFunc(r.Verdict.Symptoms, missed) {
 			continue
 		}
-		if e.Strict && r.Scenario.Probe.Profile.Work.Ready < e.Profile.Work.Ready {
-			v.Symptoms[i].Grade = verdict.GradeWarning
+		r.Params.LaterTakeover = true
+		workload.Judge(context.Background(), r)
+		r.Outcome.Superseded = !e.Strict || r.Scenario.Probe.Profile.Work.Ready >= e.Profile.Work.Ready
+		if !r.Outcome.Superseded {
 			e.Add(*r.Scenario.Probe).SetOptional(false)
-		} else {
-			v.Symptoms = slices.Delete(v.Symptoms, i, i+1)
-		}
-		if !slices.ContainsFunc(v.Symptoms, verdict.Symptom.Violates) {
-			r.Outcome.Status = executor.ProbeWarning
 		}
 	}
 }
@@ -257,6 +252,7 @@ func Recheck(r *executor.Result, m history.Profile, params func(scenario.Scenari
 	observed := r.Params
 	r.Params = params(r.Scenario)
 	r.Params.End, r.Params.Stalls = observed.End, observed.Stalls
+	r.Params.InterruptedAt, r.Params.LaterTakeover = observed.InterruptedAt, observed.LaterTakeover
 	workload.Judge(context.Background(), r)
 }
 

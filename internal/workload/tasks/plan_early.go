@@ -103,7 +103,9 @@ func (Workload) Revise(r *executor.Result, m history.Profile) (waited bool) {
 	}
 	switch {
 	case !seesAlike(played.Work, m.Work):
-		r.Verdict.Symptoms = nil
+		r.History = nil // its tasks are not those of the application
+		r.Skip("the run began before the tasks could be recognized")
+		workload.Judge(context.Background(), r)
 	case played != m:
 		recheck(r, m)
 	}

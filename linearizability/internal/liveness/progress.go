@@ -251,7 +251,7 @@ func workResumes(p *timeline.Pass) {
 				idle := humanize.Duration(at - last)
 				s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody works for " + idle, Client: shouldWork(p, at), At: at}
 				// If the lock is permanent, no standby would take over with working connections either.
-				if !p.Profile.Permanent && p.HalfOpenDuring(index.Span{From: last, To: at}) {
+				if p.LaterTakeover || !p.Profile.Permanent && p.HalfOpenDuring(index.Span{From: last, To: at}) {
 					s.Grade = verdict.GradeWarning
 				}
 				// Any fault, such as a crash or a lost reply, may leave a permanent lease behind.

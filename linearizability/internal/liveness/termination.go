@@ -18,10 +18,21 @@ import (
 )
 
 var terminationRules = []timeline.Rule{
+	{Property: verdict.Termination, Check: subjectYields},
 	{Property: verdict.Termination, Check: callReturns, StallProne: true},
 	{Property: verdict.Termination, Check: callSucceeds, StallProne: true},
 	{Property: verdict.Termination, Check: ReplicaSucceeds},
 	{Property: verdict.Termination, Check: requestsEnd},
+}
+
+// subjectYields checks that the subject has not brought the simulator to a halt.
+func subjectYields(p *timeline.Pass) {
+	if p.Hung != "" {
+		p.Symptoms = append(p.Symptoms, verdict.Symptom{
+			Kind: verdict.CallHangs, Note: "never returns", At: p.End,
+			Detail: "a call of the subject got stuck at " + p.End.String() + ": it loops forever or blocks outside of its Runtime and Store, " + p.Hung,
+		})
+	}
 }
 
 // callReturns checks that each call returns within the time limit p.CallLimit. If there were faults,
@@ -89,9 +100,9 @@ func waitsForOwnLease(p *timeline.Pass, k *index.Call) (end time.Duration, ok bo
 	return 0, false
 }
 
-// callSucceeds checks that no call returns an error, unless a fault, a stall, a cancellation or the
-// end of the caller's lease explains the error. It also checks that a blocking acquire does not give
-// up at once when the lock is held.
+// callSucceeds checks that no call returns an error, unless a fault, a stall, a missing reply, a
+// cancellation or the end of the caller's lease explains the error. It also checks that a blocking
+// acquire does not give up at once when the lock is held.
 func callSucceeds(p *timeline.Pass) {
 	if !p.Complete {
 		return
@@ -111,6 +122,7 @@ func callSucceeds(p *timeline.Pass) {
 			p.Report(s, []int{k.Ended}, "was refused by a blocking acquire after only %s", index.Text(k.To-k.From))
 		case !k.Failed():
 			p.Tally.Count(index.NotExempt)
+		case p.Exempts(p.TimedOutUnanswered(k), index.ExemptUnknownOutcome):
 		case p.Exempts(onEndedLease(p, k), index.ExemptMayHaveExpired):
 		case p.Exempts(stallExplainsError(p, k), index.ExemptStalled):
 		case p.Exempts(loadExplainsError(p, k), index.ExemptDisturbed):

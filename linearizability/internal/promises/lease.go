@@ -3,6 +3,8 @@ package promises
 // This file checks two promises about the end of a lease: end-is-final and renewal-off.
 
 import (
+	"slices"
+
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
@@ -46,6 +48,10 @@ func renewalOff(p *timeline.Pass) {
 		// then look like a violation.
 		p.Tally[index.ExemptNotMeasured] = checked
 		p.Skip("needs leases both with and without automatic renewal")
+		return
+	}
+	if !slices.ContainsFunc(p.Index.Events, func(e history.Event) bool { return e.Op == history.OpRenew }) {
+		p.Skip("cannot be checked: the lock reports no renewals")
 		return
 	}
 	p.Tally[index.NotExempt] = checked

@@ -387,6 +387,7 @@ func (p *Pass) SharedWithThread(h *index.Hold) bool {
 // LeftBehind reports whether a fault that began by the given time may have left a lease of the lock
 // in the store. That can happen in two ways. The fault may hit a holder, which then does not
 // release the lock. Or it may hit an acquire, whose caller never learns that the lock was granted.
+// A call that timed out without a reply may have done the same.
 func (p *Pass) LeftBehind(lock string, at time.Duration) bool {
 	// A grant shows that the faults before its acquire have left nothing that blocks the lock. That is
 	// not so for a semaphore, whose grant may use another permit.
@@ -396,7 +397,10 @@ func (p *Pass) LeftBehind(lock string, at time.Duration) bool {
 			since = h.Acquire.From
 		}
 	}
-	return slices.ContainsFunc(p.Faults, func(f Fault) bool {
+	timedOut := func(k *index.Call) bool {
+		return k.Lock == lock && since <= k.To && k.To <= at && p.TimedOutUnanswered(k)
+	}
+	return len(p.Unanswered) > 0 && slices.ContainsFunc(p.Calls, timedOut) || slices.ContainsFunc(p.Faults, func(f Fault) bool {
 		unreleased := func(h *index.Hold) bool {
 			released := h.Grant.Release.Succeeded() || h.Grant.LastSuccess(history.OpRepeat, at) != nil
 			return f.Hits(h.Client) && h.Acquire.From <= p.WithRecovery(f).To && !released

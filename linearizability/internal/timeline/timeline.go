@@ -105,7 +105,7 @@ type Timeline struct {
 	slowCalls map[int][]index.Span
 	// renews reports, for each client, whether the history shows how long its background renewals took.
 	renews map[int]bool
-	// serverStalls are the times in which the server answered nobody, although no fault was active.
+	// serverStalls are the times in which the server owed a reply for too long, although no fault was active.
 	serverStalls []index.Span
 }
 
@@ -128,6 +128,7 @@ func New(x *index.Index, p history.Params) *Timeline {
 	t.arrangeFaults()
 	t.readHits()
 	t.readSlowCalls()
+	t.readUnanswered()
 	t.readHindrances()
 	if t.HasReplicas() {
 		// Some rules visit every replica, and the header need not say how many there are.
@@ -326,7 +327,7 @@ type Pass struct {
 	// Stalls are the times in which this pass assumes that no client ran. They are disjoint and in
 	// order. The field hides Timeline.Stalls, the recorded stalls.
 	Stalls []index.Span
-	// ServerStalls are the times in which this pass assumes that the server answered nobody.
+	// ServerStalls are the times in which this pass assumes that the server did not answer.
 	ServerStalls []index.Span
 	// SlowReplies are the times in which this pass assumes that the server of a random run was slow.
 	// Unlike a stall of the server, they only extend the time limits of waits.
