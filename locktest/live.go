@@ -67,12 +67,10 @@ func (c *config) runLiveSeeds(ctx context.Context, t *testing.T, subject subject
 		if !more && !r.Interrupted {
 			section.Misses = misses // until now, a later seed could have fired them
 		}
-		var told []finding.Finding
 		if f, ok := finding.OfRun(r); ok && f.Fails() && !testing.Verbose() { // with -v, the report appears at once
 			tell(t, f)
-			told = append(told, f)
 		}
-		if !concludeWith(t, section, report.TerminalOptions{Told: told}) || ctx.Err() != nil {
+		if !concludeWith(t, section, report.TerminalOptions{}) || ctx.Err() != nil {
 			return
 		}
 	}

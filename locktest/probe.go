@@ -23,15 +23,11 @@ const probeSubtest = "probe"
 // probe runs the probes. It logs their report, with which it fails the test unless the verdict is ok.
 func (c *config) probe(ctx context.Context, t *testing.T, subject subjects.Subject) {
 	t.Helper()
-	var told []finding.Finding
 	config := explore.Config{
 		Backends: c.backends(),
 		FailFast: c.failFast,
 		Notify:   func(message string) { printProgress(t, "\n"+humanize.Wrap(message, logWidth)) },
-		Found: func(f finding.Finding) {
-			tell(t, f)
-			told = append(told, f)
-		},
+		Found:    func(f finding.Finding) { tell(t, f) },
 	}
 	if *probeFlag != "" {
 		config.Only = []string{*probeFlag}
@@ -56,7 +52,7 @@ func (c *config) probe(ctx context.Context, t *testing.T, subject subjects.Subje
 	sum, err := explore.Run(ctx, subject, base, config)
 	must(ctx, t, err)
 	sum.NoteStale(config)
-	concludeWith(t, report.Section{Probes: sum}, report.TerminalOptions{Told: told, Keep: c.replayCall(subject)})
+	concludeWith(t, report.Section{Probes: sum}, report.TerminalOptions{Keep: c.replayCall(subject)})
 	for _, f := range sum.Findings {
 		if c.baseline != "" && f.Fails() && !sum.Interrupted { // a whole run may give the finding another ID
 			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, explore.BaselineLine(f.IDs()))

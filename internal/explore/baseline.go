@@ -197,7 +197,7 @@ func (e *engine) awaitsBareID(g *group) bool {
 			kinds = append(kinds, f.symptom.Kind)
 		}
 	}
-	if g.symptom.Kind == verdict.ShortLease {
+	if g.symptom.Kind == verdict.ShortLease || g.cause().Request != "" {
 		kinds = append(kinds, verdict.TwoHolders)
 	}
 	return slices.ContainsFunc(e.AcceptedFindings, func(id string) bool {

@@ -179,7 +179,7 @@ func TestEachBugIsOneFinding(t *testing.T) {
 			"standby/0/partition": symptoms(verdict.Stuck), "starting/1/delay-request/cuts-in": symptoms(verdict.Stuck),
 		}, []string{"stuck in starting/1/delay-request/cuts-in"}},
 		"an error counts as a grant": {history.KindLeader, map[string]outcome{
-			"standby/0/partition": late, "starting/0/partition": late, "server/0/store-down": late,
+			"standby/0/partition": late, "starting/0/partition": late, "server/0/store-down": {kinds: late.kinds, client: script.Contender},
 		}, []string{"late-work in standby/0/partition"}},
 		"a claim removes the task": {history.KindTasks, map[string]outcome{
 			"work/0/crash": lost, "work/0/terminate": lost, "claim/1/crash": lost, "claim/1/reset-reply": lost,
@@ -189,10 +189,10 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		}, []string{"ran-twice in work/0/crash"}},
 		"a failed acknowledgment stops the worker": {history.KindTasks, map[string]outcome{
 			"work/0/partition": stops, "ack/1/reset-request": stops, "ack/1/delay-request": stops, "server/0/store-down": stops,
-		}, []string{"takes-no-tasks in ack/1/reset-request"}},
+		}, []string{"takes-no-tasks in work/0/partition"}},
 		"even if it was taken for a part of the claim": {history.KindTasks, map[string]outcome{
 			"ack/1/reset-request": stops, "claim/2/reset-reply": stops,
-		}, []string{"takes-no-tasks in ack/1/reset-request"}},
+		}, []string{"takes-no-tasks in claim/2/reset-reply"}},
 		"a claim that was taken for a part of the acknowledgment": {history.KindTasks, map[string]outcome{
 			"claim/2/reset-reply": lost.ofTask(), "ack/1/reset-reply": lost.ofTask(),
 		}, []string{"task-lost in claim/2/reset-reply"}},
@@ -207,7 +207,7 @@ func TestEachBugIsOneFinding(t *testing.T) {
 		}, []string{"task-lost in claim/1/reset-reply"}},
 		"a partition does not join two bugs": {history.KindTasks, map[string]outcome{
 			"work/0/partition": stops, "ack/1/reset-request": stops, "claim/1/reset-reply": stops,
-		}, []string{"takes-no-tasks in ack/1/reset-request", "takes-no-tasks in claim/1/reset-reply"}},
+		}, []string{"takes-no-tasks in work/0/partition", "takes-no-tasks in claim/1/reset-reply"}},
 	} {
 		e, _ := applicationEngine(c.kind)
 		e.playAll(t, c.results, slices.Collect(maps.Keys(c.results))...)
@@ -233,21 +233,6 @@ func TestRaceThatNeedsNoDelayIsNotBlamedOnOne(t *testing.T) {
 	e.playAll(t, map[string]outcome{delayed: symptoms(verdict.LateWork), replica.Together: symptoms(verdict.LateWork)}, delayed)
 	if got := stories(e.summarize()); !slices.Equal(got, []string{"late-work in together"}) {
 		t.Errorf("found %q", got)
-	}
-}
-
-// A late reply makes the race certain, but the race does not need it.
-func TestRareRaceIsNotFiledUnderAFault(t *testing.T) {
-	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
-	plain := script.Probe{Script: "A.acquire"}
-	late := script.Probe{Script: plain.Script, Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: fault.Fault{Effect: fault.DelayReply}}
-	e.addFailure(plain, two)
-	for range maxDecided - 1 {
-		e.addFailure(plain)
-		e.addFailure(late, two)
-	}
-	if s := e.summarize(); len(s.Findings) != 1 || s.Findings[0].ID != "A.acquire/no-fault/two-holders" || !s.Findings[0].Fails() {
-		t.Errorf("found %q", baselineOf(s))
 	}
 }
 
@@ -375,8 +360,8 @@ func TestFailureInAStallBlamesNoFault(t *testing.T) {
 			t.Errorf("after %d runs, it is reported as %q", len(crash.runs), s.Findings[0].Title)
 		}
 	}
-	e.playAll(t, map[string]outcome{"starting/0/partition": late}, "starting/0/partition")
-	if got := stories(e.summarize()); !slices.Equal(got, []string{"late-work in starting/0/partition"}) {
+	e.playAll(t, map[string]outcome{"leader/0/partition": late}, "leader/0/partition")
+	if got := stories(e.summarize()); !slices.Equal(got, []string{"late-work in leader/0/partition"}) {
 		t.Errorf("found %q", got)
 	}
 }

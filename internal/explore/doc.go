@@ -16,8 +16,8 @@
 //     name, its mechanism.
 //   - A bug is a failure that is a violation, and that no declaration of the lock would allow.
 //   - To shrink a failure is to find a simpler probe with the same failure. A part of a probe leaves
-//     out one of its faults or calls. A group is the failures that shrink to the same probe, or arose at
-//     the same request, and is reported as one finding.
+//     out one of its faults or calls. The failures with the same symptom at the same request are a
+//     group, which is reported as one finding, with the story of its most reliable probe.
 //
 // Begin reading at [Run], and at the type engine. schedule.go and entry.go decide which probes run
 // and how often, queue.go and package limiter when they start, failure.go when a symptom counts,

@@ -8,10 +8,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/explore/advice"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/registry"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -30,12 +32,12 @@ type failure struct {
 	blamed script.Probe
 	// mechanism is the name that the workload has given to the failure.
 	mechanism workload.Mechanism
-	// origin says at which requests the failure may have arisen, and names the parts of its probe.
+	// origin says which request the fault has hit, and names the parts of its probe.
 	origin workload.Origin
 	// severalFaults is set if more than one fault came before the symptom.
 	severalFaults bool
-	// features are the unusual calls that preceded the symptom; see featuresOf.
-	features []string
+	// cause returns what the requests show. Few failures are asked for that.
+	cause func() advice.Cause
 }
 
 // A sighting is a run that showed a failure.
@@ -59,7 +61,7 @@ func newFailure(x *entry, r *executor.Result, s verdict.Symptom) *failure {
 		mechanism:     namerOf(r).Name(sighted, earliest),
 		origin:        namerOf(r).Trace(sighted, earliest),
 		severalFaults: len(workload.OtherFaults(sighted, earliest)) > 0,
-		features:      featuresOf(sighted, earliest),
+		cause:         sync.OnceValue(func() advice.Cause { return advice.For(r, earliest) }),
 	}
 }
 
@@ -170,12 +172,15 @@ func (f *failure) guessed() bool {
 // rare reports whether f has not recurred, although its probe was repeated as often as allowed.
 func (f *failure) rare() bool { return !recurs(f.sightings) && f.usedUp() }
 
-// intermittent reports whether a decided repetition of the probe of f did not show f.
-func (f *failure) intermittent() bool {
-	return slices.ContainsFunc(f.runs(), func(r run) bool {
+// unreliable reports whether f is rare, or a decided repetition of its probe did not show it.
+func (f *failure) unreliable() bool {
+	return f.rare() || slices.ContainsFunc(f.runs(), func(r run) bool {
 		return r.decided() && !slices.ContainsFunc(f.sightings, func(s sighting) bool { return s.Result == r.Result })
 	})
 }
+
+// proven reports whether f has shown in every run of its probe, and needs no further one.
+func (f *failure) proven() bool { return !f.unreliable() && !f.guessed() && !f.needsRepetition() }
 
 // followsStall reports whether the host stalled for a whole lease before f first showed. The stall may then
 // have provoked f, as a pause would. Shorter stalls say nothing, because most runs on a small host have some.

@@ -21,8 +21,8 @@ import (
 
 // regroup shrinks the failures so far, and returns a group for each finding, the gravest first.
 //
-// The second result has the failures whose probes may need repeating: the one that names each
-// group (group.failure), and the next that may confirm an unconfirmed group. It includes those of the
+// The second result has the failures whose probes may need repeating: the one whose story each group
+// tells, the one that may take its place, and the next that may confirm an unconfirmed group. It includes those of the
 // groups that are then merged into another as side effects, or are left out as unconfirmed warnings.
 func (e *engine) regroup() (groups []*group, examined []*failure) {
 	var covered []*failure
@@ -40,24 +40,28 @@ func (e *engine) regroup() (groups []*group, examined []*failure) {
 
 // groupFailures is like regroup, but accepts only the exact IDs and the covered failures.
 func (e *engine) groupFailures(exact []string, covered []*failure) (groups []*group, examined []*failure) {
-	for _, f := range e.failures {
-		groups = append(groups, &group{failure: f, members: []*failure{f}})
-	}
-	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(a.entry.size, b.entry.size) })
 	// Leave out a group if none of its probes is selected. That drops only warnings and limitations,
 	// because a probe with a violation counts as selected.
-	groups = filter(shrink(groups, (*failure).dropsTo), func(g *group) bool {
+	groups = filter(shrink(e.failures), func(g *group) bool {
 		return slices.ContainsFunc(g.members, func(f *failure) bool { return f.entry.Selected() })
 	})
 	for _, g := range groups {
-		id := e.baselineID(g.failure)
-		g.ids = []string{id}
-		g.accepted = e.grave(g.symptom) && (slices.Contains(exact, id) || slices.Contains(covered, g.failure))
+		simplest := g.failure
+		g.ids = []string{e.baselineID(simplest)}
+		// The next run may miss an unreliable failure, and then give the same mechanism the ID of another probe.
+		if simplest.unreliable() {
+			e.chooseStory(g)
+		}
+		if g.mechanism == simplest.mechanism {
+			g.ids = distinct(append([]string{e.baselineID(g.failure)}, g.ids...))
+		}
+		listed := slices.ContainsFunc(g.ids, func(id string) bool { return slices.Contains(exact, id) })
+		g.accepted = e.grave(g.symptom) && (listed || slices.Contains(covered, simplest))
 	}
 	groups = e.merge(groups)
 	e.confirm(groups)
 	for _, g := range groups {
-		examined = append(examined, g.failure)
+		examined = append(examined, g.failure, g.next)
 		if i := slices.IndexFunc(g.members, (*failure).needsRepetition); i > 0 && !g.confirmed {
 			examined = append(examined, g.members[i])
 		}
@@ -67,13 +71,6 @@ func (e *engine) groupFailures(exact []string, covered []*failure) (groups []*gr
 	groups = filter(attachSideEffects(groups), func(g *group) bool {
 		return g.confirmed || e.Strict || g.symptom.Grade != verdict.GradeWarning
 	})
-	// This comes last, so that it has no effect on which failures are one finding.
-	for _, g := range groups {
-		if f := e.selectedInstead(g); f != nil {
-			g.nameAfter(f, e.baselineID(f))
-			examined = append(examined, f)
-		}
-	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(e.gravity(a), e.gravity(b)) })
 	return groups, examined
 }
@@ -112,43 +109,26 @@ func mayBeSideEffect(s verdict.Symptom) bool {
 	return !showsOverlap(s) && s.Kind != verdict.RanTwice && s.Kind != verdict.TakesNoTasks
 }
 
-// accompanies reports whether g never shows without graver. A probe does not count if it only adds to a
-// simpler one of g.
-//
-// A short lease is measured with a holder that has crashed. If the holder lives, the same bug shows
-// as two holders without any fault. So a short lease accompanies those, although in other probes.
+// accompanies reports whether g is only another symptom of graver. That is so if g never shows by itself, or if
+// graver is an overlap that implies it: a lease that is taken away, or is too short, gives two holders only if
+// another client comes in time.
 func (g *group) accompanies(graver *group) bool {
-	// showedAlone reports whether the failure f showed without graver. It did not in two cases. First,
-	// the run of f also showed a failure that belongs to graver, and that is listed before f. (Unless f
-	// names g, another bug with the symptom of graver will do, because one run may show two.) Second,
-	// the probe of f contains a script that graver has shown to give two holders. The second case does
-	// not apply to a symptom of liveness: two holders explain a lost lease, for example, but not a
-	// call that hangs.
-	showedAlone := func(f *failure) bool {
+	graverIn := func(f *failure) []*failure {
 		earlier := f.entry.failures[:slices.Index(f.entry.failures, f)] // the checker lists the gravest first
-		sameRun := func(s sighting) bool { return s.Result == f.run() }
-		beside := slices.ContainsFunc(earlier, func(m *failure) bool {
-			explains := slices.Contains(graver.members, m) || f != g.failure && m.isBug() && sameSymptom(m.symptom, graver.symptom)
-			return explains && slices.ContainsFunc(m.sightings, sameRun)
+		return filter(earlier, func(m *failure) bool {
+			return m.isBug() && slices.ContainsFunc(m.sightings, func(s sighting) bool { return s.Result == f.run() })
 		})
-		return !beside && (isLiveness(f.run(), f.symptom) || !graver.spoils(f.entry))
 	}
-	plainOverlap := graver.symptom.Kind == verdict.TwoHolders && !graver.blamed.HasFault() && g.hasCallsOf(graver.failure)
+	beside := slices.ContainsFunc(graverIn(g.failure), func(m *failure) bool { return slices.Contains(graver.members, m) })
 	switch {
-	case g.symptom.Kind == verdict.ShortLease && plainOverlap:
-		return true
-	case showedAlone(g.failure):
-		return false
-	case g.entry == graver.entry && showsOverlap(graver.symptom) && !isLiveness(g.run(), g.symptom):
-		// A lease that is taken away gives two holders only if another client comes in time. The
-		// probes in which none did show the same bug.
-		return true
+	case g.symptom.Kind == verdict.ShortLease:
+		return graver.symptom.Kind == verdict.TwoHolders && !graver.blamed.HasFault()
+	case showsOverlap(graver.symptom) && !isLiveness(g.run(), g.symptom):
+		return beside || g.cause().Request == graver.key.request && graver.cause().Request != ""
 	}
-	return !slices.ContainsFunc(g.members, func(f *failure) bool {
-		adds := func(m *failure) bool {
-			return f.hasPart(m) || m.entry.simplerThan(f.entry) && f.entry.contains(m.entry)
-		}
-		return showedAlone(f) && !slices.ContainsFunc(g.members, adds)
+	return beside && !slices.ContainsFunc(g.members, func(f *failure) bool {
+		adds := func(m *failure) bool { return m.entry.simplerThan(f.entry) && f.entry.contains(m.entry) }
+		return len(graverIn(f)) == 0 && !slices.ContainsFunc(g.members, adds)
 	})
 }
 
@@ -184,12 +164,9 @@ func (e *engine) hasID(g *group) bool { return e.started || g.run().Params.HasRe
 
 // describeGroup returns the finding of g.
 func (e *engine) describeGroup(g *group) finding.Finding {
-	f := describeSymptom(g.run(), g.symptom)
-	if e.causeInDoubt(g.failure) {
-		blameNothing(&f)
-	}
-	f.Kind = g.mechanism.Kind()
+	f := describeSymptom(g.run(), g.symptom, e.causeInDoubt(g.failure))
 	f.ID = g.ids[0]
+	f.Kind, _, _ = strings.Cut(f.ID, ":")
 	// A bare ID may belong to a member that has no ID of its own in this run. List that ID too, because
 	// it is not stale.
 	bare := filter(e.AcceptedFindings, func(id string) bool {
@@ -220,31 +197,27 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 	return f
 }
 
-// describeSymptom returns a finding, without an ID, for the symptom s of the run r.
-func describeSymptom(r *executor.Result, s verdict.Symptom) finding.Finding {
+// describeSymptom returns a finding, without an ID, for the symptom s of the run r. If it is in doubt which faults
+// the symptom needs, the title blames none, and there is no advice.
+func describeSymptom(r *executor.Result, s verdict.Symptom, inDoubt bool) finding.Finding {
 	sighted, s := workload.FirstSighting(r, s)
 	f := finding.Finding{Grade: s.Grade, Run: r, Probes: []*executor.Result{r}, Symptom: s, Shown: 1, Runs: 1}
-	f.Advice = advice.For(r, s)
-	namer := namerOf(r)
-	switch m := namer.Name(sighted, s); {
-	case m.Undeclared():
-		f.Title = s.Kind.Describe().Title + ", which only a declaration would allow"
-	case r.Scenario.Probe.Script == "", r.Scenario.Probe.Race != "":
+	cause, p := advice.For(r, s), r.Scenario.Probe
+	tried := s.Kind.Describe().Title
+	switch {
+	case namerOf(r).Name(sighted, s).Undeclared():
+		tried += ", which only a declaration would allow"
+	case inDoubt:
+		cause.Advice = ""
+	case p.Script == "", p.Race != "":
 		// A history that was recorded elsewhere names no fault, and a race has no single one to blame.
-		f.Title = s.Kind.Describe().Title
-	case r.Params.HasReplicas() && !sighted.Scenario.Probe.HasFault() && r.FirstFault() <= s.At:
-		// No fault is to blame, but the story shows one. So the title must not say that there was none.
-		f.Title = s.Kind.Describe().Title
+	case !sighted.Scenario.Probe.HasFault() && (p.HasFault() || r.Params.HasReplicas() && r.FirstFault() <= s.At):
+		// No fault is to blame, but the probe or the story has one. So the title must not say that there was none.
 	default:
-		f.Title = namer.Title(sighted, s)
+		tried = namerOf(r).Title(sighted, s)
 	}
+	f.Title, f.Advice = cause.Title(tried), cause.Advice
 	return f
-}
-
-// blameNothing leaves f a title that names only its symptom, and no advice.
-func blameNothing(f *finding.Finding) {
-	f.Title = f.Symptom.Kind.Describe().Title
-	f.Advice = ""
 }
 
 // Findings returns a finding for each decided symptom of one probe run, described as in the summary
@@ -252,7 +225,7 @@ func blameNothing(f *finding.Finding) {
 func Findings(r *executor.Result) (all []finding.Finding) {
 	for _, s := range r.Verdict.Symptoms {
 		if !s.Undecided {
-			all = append(all, describeSymptom(r, s))
+			all = append(all, describeSymptom(r, s, false))
 		}
 	}
 	return all

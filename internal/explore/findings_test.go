@@ -94,6 +94,7 @@ func TestFindingThatShrinksAfterItWasShownSaysSo(t *testing.T) {
 	e.addFailure(long.probe, stuck)
 	err := e.review()
 	e.addFailure(short.probe, stuck)
+	e.addFailure(short.probe, stuck)
 	s := e.summarize()
 	want := "A.acquire+B.wait/no-fault/stuck, which was shown during the run, is now part of A.acquire+pass/no-fault/stuck"
 	if err != nil || !slices.Contains(s.Notes, want) || !s.Findings[0].Fails() {
@@ -101,23 +102,9 @@ func TestFindingThatShrinksAfterItWasShownSaysSo(t *testing.T) {
 	}
 }
 
-// After most faults, the probe itself cancels a wait.
-func TestFaultIsNotBlamedForACanceledWait(t *testing.T) {
-	for op, want := range map[history.Op]int{history.OpGiveUp: 1, history.OpRelease: 2} {
-		e, stuck := testEngine(), verdict.Symptom{Kind: verdict.Stuck, At: 2}
-		e.addFailure(script.Probe{Script: "A.acquire+B.wait+B.cancel"}, stuck)
-		r := e.resultOf(script.Probe{Script: "A.acquire+pass", Fault: fault.Fault{Effect: fault.ClockOffset}}, stuck)
-		r.History = append(r.History, history.Event{Op: op, At: 1})
-		e.addResult(r)
-		if s := e.summarize(); len(s.Findings) != want {
-			t.Errorf("after a %s: findings %+v", op, s.Findings)
-		}
-	}
-}
-
 func TestFaultlessFindingAbsorbsTheProbesThatContainIt(t *testing.T) {
 	e := testEngine()
-	for _, f := range []fault.Effect{"", fault.Pause, fault.ClockOffset} {
+	for _, f := range []fault.Effect{"", fault.Pause, fault.Partition} {
 		e.addFailure(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: f}}, verdict.Symptom{Kind: verdict.TwoHolders})
 	}
 	if s := e.summarize(); len(s.Findings) != 1 || s.Findings[0].ID != "A.acquire/no-fault/two-holders" || len(s.Findings[0].Probes) != 3 {
@@ -200,60 +187,88 @@ func TestTitleBlamesNoContinuationThatNeverBegan(t *testing.T) {
 	}
 }
 
-// The probes that measure a lock also run with Config.Only, and may hit a race by chance.
-func TestChanceDoesNotDisplaceTheSelectedProbe(t *testing.T) {
-	twoHolders := verdict.Symptom{Kind: verdict.TwoHolders}
-	plain := script.Probe{Script: "A.acquire+B.try"}
-	late := script.Probe{Script: script.Once, Point: script.Point{Step: script.StepAcquire, Index: 2}, Fault: fault.Fault{Effect: fault.DelayRequest}}
+// repeat gives p a run for each element of shows, which has the symptom if that element is true.
+func (e *engine) repeat(p script.Probe, s verdict.Symptom, shows ...bool) {
+	for _, shown := range shows {
+		r := e.resultOf(p, []verdict.Symptom{s}[:rank(shown)]...)
+		e.start()
+		e.addRun(e.add(p), e.newRun(r, &job{began: e.ended, Placement: executor.Fresh}))
+	}
+}
+
+// A late release shows in every run of one probe, and later by chance in a simpler one.
+func TestFindingKeepsItsMostReliableStory(t *testing.T) {
+	two := verdict.Symptom{Kind: verdict.TwoHolders, At: 5}
+	late := script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: "release", Index: 1}, Fault: fault.Fault{Effect: fault.DelayRequest}}
+	simpler := late
+	simpler.Fault.Effect = fault.DelayReply
 	for _, c := range []struct {
-		only  []string
-		shows int // in three runs of the plain probe
+		shows []bool
 		want  script.Probe
 	}{
-		{[]string{late.Name()}, 1, late},
-		{[]string{late.Name()}, 3, plain},
-		{[]string{late.Name(), plain.Name()}, 1, plain},
-		{nil, 1, plain},
+		{[]bool{true}, late}, {[]bool{true, false, false}, late}, {[]bool{true, false, true}, late}, {[]bool{true, true}, simpler},
 	} {
 		e := testEngine()
-		e.Only = c.only
-		for i := range 3 {
-			if i < c.shows {
-				e.addFailure(plain, twoHolders)
-			} else {
-				e.addFailure(plain)
-			}
+		e.add(simpler)
+		e.repeat(late, two, true, true)
+		e.repeat(simpler, two, c.shows...)
+		if _, examined := e.regroup(); len(c.shows) == 1 && !slices.Contains(examined, e.add(simpler).failures[0]) {
+			t.Error("the simpler probe gets no chance to recur")
 		}
-		e.add(plain).optional = c.only != nil && !slices.Contains(c.only, plain.Name())
-		e.addFailure(late, twoHolders)
 		all := e.summarize().Findings
-		if len(all) != 1 || len(all[0].IDs()) != 2 {
-			t.Fatalf("%+v: want one finding with two IDs, got %+v", c, all)
-		}
-		if f := all[0]; f.Run.Scenario.Probe.Name() != c.want.Name() || !strings.Contains(f.ID, c.want.Name()) {
-			t.Errorf("only %q, shown in %d runs: got %s of %s, want %s", c.only, c.shows, f.ID, f.Run.Scenario.Probe.Name(), c.want.Name())
+		if f := all[0]; len(all) != 1 || f.Run.Scenario.Probe.Name() != c.want.Name() || f.Shown != 2 || f.Runs != 2 {
+			t.Errorf("beside %v: %d findings; %s, seen in %d of %d runs", c.shows, len(all), f.Run.Scenario.Probe.Name(), f.Shown, f.Runs)
 		}
 	}
 }
 
-// A probe that failed once, and whose repetitions decided nothing, is not known to fail in every run.
-func TestUndecidedRepetitionsMakeNoProbeReliable(t *testing.T) {
-	twoHolders := verdict.Symptom{Kind: verdict.TwoHolders}
-	plain := script.Probe{Script: "A.acquire+B.try"}
-	late := script.Probe{Script: script.Once, Point: script.Point{Step: script.StepAcquire, Index: 2}, Fault: fault.Fault{Effect: fault.DelayRequest}}
-	e := testEngine()
-	e.Only = []string{late.Name()}
-	e.addFailure(plain, twoHolders)
-	e.addFailure(plain)
-	e.addFailure(plain, twoHolders).optional = true
-	e.addFailure(late, twoHolders)
-	for range maxUndecided {
-		r := e.resultOf(late)
-		r.Outcome.Status = executor.ProbeUnknown
-		e.addResult(r)
+// One baseline was written by a run that had the rare sighting, and the other by a run without it.
+func TestRareSightingBreaksNoBaseline(t *testing.T) {
+	two := verdict.Symptom{Kind: verdict.TwoHolders, At: 5}
+	late := script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: "release", Index: 1}, Fault: fault.Fault{Effect: fault.DelayRequest}}
+	rare := late
+	rare.Fault.Effect = fault.DelayReply
+	for _, listed := range []script.Probe{late, rare} {
+		e := testEngine()
+		e.Accepted = []string{"release/late/two-holders:" + listed.Name()}
+		e.repeat(rare, two, true, false, false)
+		e.repeat(late, two, true, true)
+		if f := e.summarize().Findings[0]; !f.Accepted || len(f.IDs()) != 2 || !strings.HasSuffix(f.ID, late.Name()) {
+			t.Errorf("with %s: accepted %t, IDs %q", e.Accepted, f.Accepted, f.IDs())
+		}
 	}
-	if got := e.summarize().Findings[0].Run.Scenario.Probe.Name(); got != plain.Name() {
-		t.Errorf("the story is of %s, want %s", got, plain.Name())
+}
+
+// A race may show in any probe. Repeating them all would prolong the run.
+func TestSearchForAReliableStoryEnds(t *testing.T) {
+	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders, At: 5}
+	for i := range 10 {
+		e.repeat(script.Probe{Script: "A.acquire", Point: script.Point{Step: "acquire", Index: i + 1}, Fault: fault.Fault{Effect: fault.Pause}}, two, true)
+	}
+	repeated := 0
+	for {
+		_, examined := e.regroup()
+		i := slices.IndexFunc(examined, (*failure).needsRepetition)
+		if i < 0 {
+			break
+		}
+		e.repeat(examined[i].entry.probe, two, false, false)
+		repeated++
+	}
+	if repeated != maxUnreliable {
+		t.Errorf("%d probes were repeated", repeated)
+	}
+}
+
+// A failure without a fault may have another cause than one with a fault, however rare either is.
+func TestFaultlessFailureHidesNoOtherCause(t *testing.T) {
+	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders, At: 5}
+	e.repeat(script.Probe{Script: "B.acquire+A.wait"}, two, true, false, false)
+	for step, calls := range map[string]string{"release": "A.acquire+A.release", "hold": "A.acquire+pass"} {
+		e.repeat(script.Probe{Script: calls, Point: script.Point{Step: step, Index: 1}, Fault: fault.Fault{Effect: fault.DelayRequest}}, two, true, true)
+	}
+	if got := stories(e.summarize()); len(got) != 3 {
+		t.Errorf("found %q", got)
 	}
 }
 
@@ -261,7 +276,7 @@ func TestUndecidedRepetitionsMakeNoProbeReliable(t *testing.T) {
 func TestSelectedProbeHidesNoBugThatShowedByChance(t *testing.T) {
 	lost := verdict.Symptom{Kind: verdict.LeaseLost}
 	plain := script.Probe{Script: "A.acquire+B.try"}
-	late := script.Probe{Script: script.Once, Point: script.Point{Step: script.StepAcquire, Index: 2}, Fault: fault.Fault{Effect: fault.DelayRequest}}
+	late := script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 2}, Fault: fault.Fault{Effect: fault.DelayRequest}}
 	e := testEngine()
 	e.Only = []string{late.Name()}
 	e.addFailure(plain, lost)

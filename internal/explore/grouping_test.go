@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"pgregory.net/rapid"
 
@@ -229,28 +228,16 @@ func TestFaultIsNotBlamedForWhatAlsoHappensWithoutIt(t *testing.T) {
 	}
 }
 
-// The lease lasts 100ms, and not the ttl. A second thread that is granted the lock after that time
-// does not show that the threads share the lock.
+// The lease lasts 100ms, and not the ttl.
 func TestConsequencesOfAShortLeaseAreOneFinding(t *testing.T) {
-	two := verdict.Symptom{Kind: verdict.TwoHolders, At: 110 * time.Millisecond}
-	short := verdict.Symptom{Kind: verdict.ShortLease, At: 105 * time.Millisecond}
-	for secondThread, want := range map[time.Duration]int{150 * time.Millisecond: 1, time.Millisecond: 2} {
-		e := testEngine()
-		adopt := func(name string, symptoms ...verdict.Symptom) {
-			r := e.resultOf(script.Probe{Script: name}, symptoms...)
-			r.History = history.Events{{Op: history.OpAcquire, Phase: history.OK}}
-			e.addResult(r)
-		}
-		adopt("A.acquire+pass", two)
-		adopt("A.acquire+A.crash", short)
-		adopt(script.Crashed, short)
-		adopt(script.Threads, verdict.Symptom{Kind: verdict.TwoHolders, At: secondThread, Declare: history.Contract{SharedByThreads: true}})
-		s := e.summarize()
-		if len(s.Findings) != want || s.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" {
-			t.Errorf("a second thread after %s: %d findings with the IDs %q", secondThread, len(s.Findings), baselineOf(s))
-		}
-		if rest := summaryOf(e.entries, []string{s.Findings[0].ID}); len(filter(rest.Findings, finding.Finding.Fails)) < 2 {
-			t.Errorf("the first ID accepts the other symptoms: %+v", rest.Findings)
-		}
+	e := testEngine()
+	e.addFailure(script.Probe{Script: "A.acquire+pass"}, verdict.Symptom{Kind: verdict.TwoHolders})
+	e.addFailure(script.Probe{Script: "A.acquire+A.crash"}, verdict.Symptom{Kind: verdict.ShortLease})
+	s := e.summarize()
+	if len(s.Findings) != 1 || s.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" {
+		t.Errorf("%d findings with the IDs %q", len(s.Findings), baselineOf(s))
+	}
+	if rest := summaryOf(e.entries, []string{s.Findings[0].ID}); !slices.ContainsFunc(rest.Findings, finding.Finding.Fails) {
+		t.Errorf("the first ID accepts the other symptom: %+v", rest.Findings)
 	}
 }

@@ -26,3 +26,14 @@ func rank(b bool) int {
 	}
 	return 0
 }
+
+// least returns the first element of all whose key is the least.
+func least[T any](all []T, key func(T) []int) T {
+	best, bestKey := all[0], key(all[0])
+	for _, x := range all[1:] {
+		if k := key(x); slices.Compare(k, bestKey) < 0 {
+			best, bestKey = x, k
+		}
+	}
+	return best
+}

@@ -340,7 +340,7 @@ func (e *engine) examine(f *failure) {
 // repetition.
 //
 // It must also be as small as it is likely to get: its parts have run, and so have the probes that
-// precede it. With a baseline, all simpler probes must have had their last run,
+// precede it, and no simpler story awaits its repetition. With a baseline, all simpler probes must have had their last run,
 // because g may yet become part of a finding that the baseline accepts. With bare IDs, so must
 // the probes that have failed, because their repetitions decide which failures form a finding.
 //
@@ -350,7 +350,7 @@ func (e *engine) isSettled(g *group) bool {
 	if !e.grave(g.symptom) || g.accepted || !g.confirmed || e.awaitsBareID(g) {
 		return false
 	}
-	if !e.started && (e.exhaustive() || !e.hasID(g)) {
+	if !e.started && (e.exhaustive() || !e.hasID(g)) || g.next != g.failure && g.next.entry.job != nil {
 		return false
 	}
 	if !e.accepts() && e.Remote != nil && e.Remote.Capacity() < usualWidth {

@@ -1,37 +1,50 @@
 package explore
 
-// This file shrinks failures. Shrinking plays no probes of its own, because the plan already has the
-// simpler variants of each probe. It only looks for a simpler probe with the same failure.
+// This file turns failures into groups, in two steps. Neither plays probes of its own, because the plan
+// already has the simpler variants of each probe.
 //
-// Two failures are one finding only if they have the same symptom, and either the probe of one is a
-// part of the other's, or both arose at the same request; see workload.Origin.
+// First each failure is shrunk: it joins a simpler probe with the same failure. What remains has an ID, which
+// users keep in baselines. Then the failures that have the same key become one finding, which keeps all of their IDs.
+// So an exact line of a baseline never accepts a failure that it does not list.
 
 import (
+	"cmp"
 	"slices"
-	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
-	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A group is a failure, together with the failures that shrink to it.
+// A group is a set of failures that are reported together.
 type group struct {
-	// failure is the member that names the group. It is normally the simplest one; merge and
-	// selectedInstead have the exceptions.
+	// failure is the member whose story is told; see engine.chooseStory.
 	*failure
-	// members are all failures of the group, beginning with the one that names it.
+	// next is the member that takes its place if its probe proves reliable. It may be that failure itself.
+	next    *failure
 	members []*failure
 	// ids are the ID of the group, and those of the groups that were merged into it.
 	ids []string
+	key key
 	// accepted reports that the baseline accepts all of the members.
 	accepted bool
 	// confirmed reports that the symptom is taken to be real, and not due to an unrecorded stall; see
 	// engine.confirm.
 	confirmed bool
+}
+
+// A key is what the failures of one finding have in common: the same symptom at the same request. A failure that
+// the baseline lacks never joins one that the baseline has.
+type key struct {
+	kind     verdict.SymptomKind
+	grade    verdict.Grade
+	declare  history.Contract
+	lacks    string
+	request  string
+	accepted bool
 }
 
 // absorb adds the members and the IDs of other to g.
@@ -40,71 +53,88 @@ func (g *group) absorb(other *group) {
 	g.ids = append(g.ids, other.ids...)
 }
 
-// nameAfter moves the member f and its ID to the front of g.
-func (g *group) nameAfter(f *failure, id string) {
-	g.failure = f
-	g.members = distinct(slices.Concat([]*failure{f}, g.members))
-	g.ids = distinct(slices.Concat([]string{id}, g.ids))
-}
-
-// A rule reports whether a failure belongs to the group "to".
-type rule func(f *failure, to *group) bool
-
-// shrink merges each group into the first earlier group that it belongs to, by the first rule that finds
-// one, and returns the groups that remain. So the caller puts first the groups that should remain. A
-// failure that the baseline lacks never shrinks to one that the baseline has, nor the other way round.
-//
-// Failures are shrunk twice. Each group that remains by the cautious rule dropsTo gets an ID. Each
-// group that then remains in the function merge is a finding, and keeps the IDs of all groups in it.
-// So an exact line of a baseline never accepts a failure that it does not list.
-func shrink(groups []*group, rules ...rule) (remaining []*group) {
-next:
-	for _, g := range groups {
-		for _, belongs := range rules {
-			if i := slices.IndexFunc(remaining, func(to *group) bool { return g.accepted == to.accepted && belongs(g.failure, to) }); i >= 0 {
-				remaining[i].absorb(g)
-				continue next
-			}
-		}
-		remaining = append(remaining, g)
-	}
-	return remaining
-}
-
-// merge returns a group for each bug, given groups that are sorted by their size.
-//
-// The first failure of a bug names it. That is one without a fault if there is any, however rare. Else it is
-// one that needs all of its faults, can be reproduced, and leaves the least doubt about the request. A
-// fault that hits many requests thus never joins two bugs into one. Among equals, one fault is better than several.
-func (e *engine) merge(groups []*group) []*group {
-	place := map[*group][]int{}
-	for _, g := range groups {
-		reducible := slices.ContainsFunc(e.partsOf(g.failure), func(x *entry) bool { return x.shows(g.symptom) })
-		place[g] = []int{
-			rank(g.fluke()), rank(g.blamed.HasFault()), rank(reducible), rank(g.rare()),
-			len(g.origin.Requests), rank(g.severalFaults),
+// shrink returns a group for each failure that drops to no simpler one, the simplest first.
+func shrink(failures []*failure) (groups []*group) {
+	for _, f := range slices.SortedStableFunc(slices.Values(failures), simpler) {
+		if i := slices.IndexFunc(groups, f.dropsTo); i >= 0 {
+			groups[i].members = append(groups[i].members, f)
+		} else {
+			groups = append(groups, &group{failure: f, members: []*failure{f}})
 		}
 	}
-	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(place[a], place[b]) })
-	return shrink(groups, (*failure).showsInPart, (*failure).showsWithoutFault, (*failure).sharesRequest, (*failure).followsFrom)
+	return groups
 }
 
-// selectedInstead returns the member that should name g instead, or nil. The probes that measure a lock run
-// even if Config.Only leaves them out, and may hit a race by chance. If a selected probe has shown the same bug
-// in every run, the user wants its story and its replay. But if the chance was in a part of that probe, the
-// rest of the probe is not to blame.
-func (e *engine) selectedInstead(g *group) *failure {
-	if len(e.Only) == 0 || !g.entry.optional || !g.intermittent() {
-		return nil
-	}
-	for _, f := range g.members {
-		reliable := !f.entry.optional && !f.guessed() && !f.intermittent() && !f.rare()
-		adds := f.hasPart(g.failure) || f.entry.contains(g.entry)
-		if reliable && !adds && f.isLike(g) && slices.Contains(g.ids, e.baselineID(f)) {
-			return f
+func simpler(a, b *failure) int { return slices.Compare(a.entry.size, b.entry.size) }
+
+// merge returns a group for each key of the shrunk groups. Its first ID is that of the group which has its story.
+func (e *engine) merge(shrunk []*group) (merged []*group) {
+	groupOf := map[*failure]*group{}
+	for _, g := range shrunk {
+		for _, f := range g.members {
+			groupOf[f] = g
 		}
 	}
-	return nil
+	byKey := map[key]*group{}
+	for _, g := range shrunk {
+		s := g.symptom
+		k := key{s.Kind, s.Grade, s.Declare, s.Lacks, e.requestOf(g.failure, groupOf), g.accepted}
+		if byKey[k] == nil {
+			byKey[k] = &group{key: k, accepted: g.accepted}
+			merged = append(merged, byKey[k])
+		}
+		byKey[k].absorb(g)
+	}
+	for _, g := range merged {
+		e.chooseStory(g)
+		g.ids = distinct(slices.Concat(groupOf[g.failure].ids, g.ids))
+	}
+	return merged
+}
+
+// requestOf returns the request at which f arose. That is the one which its run shows to be at fault. If the run
+// shows none, it is the one that the fault has hit, in the least part of the probe that fails in the same way.
+func (e *engine) requestOf(f *failure, groupOf map[*failure]*group) string {
+	if !f.isBug() {
+		return f.mechanism.Kind() // it follows from the kind of lock, or from the kind of call
+	}
+	for seen := map[*failure]bool{}; f.cause().Request == ""; {
+		seen[f] = true
+		part := groupOf[cmp.Or(e.failingPart(f), e.failingCalls(f))]
+		if part == nil || seen[part.failure] {
+			return f.origin.Request
+		}
+		f = part.failure
+	}
+	return f.cause().Request
+}
+
+// maxUnreliable is the number of probes of one finding that may prove unreliable, before no further one is repeated.
+const maxUnreliable = 3
+
+// chooseStory moves the most reliable member of g to its front, and among equals the simplest. So a sighting takes
+// the place of another only when its own repetition has shown it again.
+func (e *engine) chooseStory(g *group) {
+	slices.SortStableFunc(g.members, simpler)
+	// detours ranks a story by what it has that the bug may not need.
+	detours := func(f *failure) []int {
+		return []int{rank(e.failingPart(f) != nil), rank(f.severalFaults || f.blamed.Fault.Target == fault.Store)}
+	}
+	unreliable := filter(g.members, (*failure).unreliable)
+	// What has shown by chance without a fault, some fault probably makes certain.
+	byChance := slices.ContainsFunc(unreliable, func(f *failure) bool { return !f.blamed.HasFault() })
+	g.next = least(g.members, func(f *failure) []int {
+		return append([]int{rank(f.unreliable()), rank(f.guessed()), rank(f.blamed.HasFault() != byChance)}, detours(f)...)
+	})
+	if len(unreliable) >= maxUnreliable {
+		g.next = unreliable[0]
+	}
+	if g.failure = g.next; !g.next.proven() {
+		g.failure = least(g.members, func(f *failure) []int {
+			return append([]int{rank(!f.proven()), rank(f.fluke()), rank(!recurs(f.sightings)), rank(f != g.next)}, detours(f)...)
+		})
+	}
+	g.members = distinct(append([]*failure{g.failure}, g.members...))
 }
 
 // partsOf returns the planned probes that leave out some of what came before f.
@@ -117,16 +147,43 @@ func (e *engine) partsOf(f *failure) (parts []*entry) {
 	return parts
 }
 
-// shows reports whether x has a failure with the symptom s that is no fluke.
-func (x *entry) shows(s verdict.Symptom) bool {
-	return slices.ContainsFunc(x.failures, func(f *failure) bool { return sameSymptom(f.symptom, s) && !f.fluke() })
+// failingPart returns a failure with the symptom of f in a part of its probe, or nil. A fluke does not count.
+func (e *engine) failingPart(f *failure) *failure {
+	for _, x := range e.partsOf(f) {
+		if i := slices.IndexFunc(x.failures, func(o *failure) bool { return sameSymptom(o.symptom, f.symptom) && !o.fluke() }); i >= 0 {
+			return x.failures[i]
+		}
+	}
+	return nil
+}
+
+// failingCalls returns the simplest failure that needs no fault and no unusual call that f lacks, or nil. Its run must
+// show all that the run of f does, and it must be as reliable, or else the rest of the probe of f matters.
+func (e *engine) failingCalls(f *failure) *failure {
+	if f.origin.Request == workload.ClockReading && f.cause().Title("") == "" {
+		return nil // only the requests could show that the clock plays no part
+	}
+	lacks := func(feature string) bool { return !slices.Contains(f.entry.calls.Features(), feature) }
+	parts := filter(e.failures, func(o *failure) bool {
+		x := o.entry
+		if o.blamed.HasFault() || !sameSymptom(o.symptom, f.symptom) || !f.blamed.HasFault() && !x.simplerThan(f.entry) {
+			return false
+		}
+		known := len(x.calls) > 0 && x.lane != workload.AloneLane
+		within := o.blamed.Script == f.blamed.Script || known && !slices.ContainsFunc(x.calls.Features(), lacks)
+		return (f.unreliable() || within && !o.unreliable()) && f.cause().Fits(o.cause())
+	})
+	if len(parts) == 0 {
+		return nil
+	}
+	return slices.MinFunc(parts, simpler)
 }
 
 // causeInDoubt reports whether several faults came before the bug f, and it has not been seen that f goes
 // away without each of them. A stall counts as a fault.
 func (e *engine) causeInDoubt(f *failure) bool {
-	open := func(x *entry) bool { return !x.Decided() || x.shows(f.symptom) }
-	return f.isBug() && (f.onlyInStall() || e.mayNeedNoFault(f) || f.severalFaults && slices.ContainsFunc(e.partsOf(f), open))
+	open := e.failingPart(f) != nil || slices.ContainsFunc(e.partsOf(f), func(x *entry) bool { return !x.Decided() })
+	return f.isBug() && (f.onlyInStall() || e.mayNeedNoFault(f) || f.severalFaults && open)
 }
 
 // mayNeedNoFault reports whether the runs so far suggest that the failure f of an application shows without
@@ -189,96 +246,6 @@ func (f *failure) dropsTo(to *group) bool {
 		// to the script's own lease.
 		return f.entry.contains(part.entry) && (inReuse(f.run(), f.symptom) || !inReuse(part.run(), part.symptom))
 	})
-}
-
-// isLike reports whether f is a bug with the symptom of the group "to".
-func (f *failure) isLike(to *group) bool { return f.isBug() && sameSymptom(f.symptom, to.symptom) }
-
-// showsInPart reports whether a part of the probe of f has the same symptom, and belongs to "to".
-func (f *failure) showsInPart(to *group) bool {
-	return f.isLike(to) && slices.ContainsFunc(to.members, f.hasPart)
-}
-
-// hasPart reports whether the probe of other is a part of the probe of f.
-func (f *failure) hasPart(other *failure) bool {
-	return other.entry != f.entry && slices.Contains(f.origin.Parts, other.entry.probe.Name())
-}
-
-// showsWithoutFault reports whether "to" has the symptom of f without a fault, and without calls that f
-// lacks. The calls do not matter if f is rare, because a race may show in any probe.
-func (f *failure) showsWithoutFault(to *group) bool {
-	if !f.isLike(to) || to.blamed.HasFault() {
-		return false
-	}
-	plain := func(m *failure) bool { return !m.blamed.HasFault() && f.hasCallsOf(m) }
-	return f.rare() || slices.ContainsFunc(to.members, plain) && !f.tooEarlyFor(to)
-}
-
-// sharesRequest reports whether f and "to" have the same symptom at the same request. A fluke says
-// nothing about a request, so it matches any. But no stall does what a wrong clock does.
-func (f *failure) sharesRequest(to *group) bool {
-	shared := func(request string) bool { return slices.Contains(to.origin.Requests, request) }
-	return f.isLike(to) && (f.fluke() && !shared(workload.ClockReading) || slices.ContainsFunc(f.origin.Requests, shared))
-}
-
-// hasCallsOf reports whether the probe of f has the script of other, or makes all of the unusual calls
-// that led to other.
-func (f *failure) hasCallsOf(other *failure) bool {
-	lacks := func(feature string) bool { return !slices.Contains(f.features, feature) }
-	known := other.entry.lane != workload.AloneLane && len(other.entry.calls) > 0
-	return f.blamed.Script == other.blamed.Script || known && !slices.ContainsFunc(other.features, lacks)
-}
-
-// followsFrom reports whether the bug "to" explains f, which a declaration would allow. That is so if
-// both show two holders, and the bug needs no fault and comes sooner after a grant.
-//
-// For example, a lease ends after 100ms, so that c1 is granted the lock that c0 holds. If a second
-// thread of c0 is granted the lock after 150ms, that does not show that the threads share the lock.
-func (f *failure) followsFrom(to *group) bool {
-	twoHolders := f.symptom.Kind == verdict.TwoHolders && to.symptom.Kind == verdict.TwoHolders
-	undeclared := f.symptom.Violates() && f.mechanism.Undeclared()
-	return twoHolders && undeclared && to.isBug() && slices.ContainsFunc(to.members, func(m *failure) bool {
-		return !m.blamed.HasFault() && f.hasCallsOf(m) && m.sinceGrant() < f.sinceGrant()
-	})
-}
-
-// tooEarlyFor reports whether f shows two holders so soon after a grant that the group "to" cannot
-// explain them. For example, "to" shows that a lock stops renewing, so that c1 is granted it once
-// c0 has held it for a ttl. That cannot explain a probe in which c1 is granted the lock right after
-// c0.
-//
-// f counts as too early only if it came much earlier after its grant than all members of "to" that
-// have no fault. Members with a fault do not count, because a delay can make the same bug show at any time.
-func (f *failure) tooEarlyFor(to *group) bool {
-	reach := f.sinceGrant() + timing.MuchEarlier(f.run().Params.TTL)
-	asEarly := func(m *failure) bool { return !m.blamed.HasFault() && m.sinceGrant() <= reach }
-	return f.symptom.Kind == verdict.TwoHolders && !slices.ContainsFunc(to.members, asEarly)
-}
-
-// sinceGrant returns the time from the last grant before the symptom of f to that symptom, or 0.
-func (f *failure) sinceGrant() time.Duration {
-	for _, e := range slices.Backward(f.run().History) {
-		if e.Op == history.OpAcquire && e.Phase == history.OK && e.Time() < f.symptom.At {
-			return f.symptom.At - e.Time()
-		}
-	}
-	return 0
-}
-
-// featuresOf returns the unusual calls that may have led to the symptom s of r, in the terms of
-// script.Sequence.Features. Besides those of the script, any fault counts as a crash, which is the
-// simplest of faults. A wait that was given up before the symptom counts as a cancellation, because
-// a probe may cancel a wait that its script does not.
-func featuresOf(r *executor.Result, s verdict.Symptom) []string {
-	p := r.Scenario.Probe
-	features := p.Calls().Features()
-	if p.HasFault() {
-		features = append(features, script.VerbCrash)
-	}
-	if slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpGiveUp && e.Time() < s.At }) {
-		features = append(features, script.VerbCancel)
-	}
-	return features
 }
 
 // inReuse reports whether the symptom s of r came after the last release of the script, when a client

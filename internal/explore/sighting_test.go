@@ -48,12 +48,13 @@ func TestInterruptKeepsAnOverlapThatIsStillGoingOn(t *testing.T) {
 	}
 }
 
-// The time of the symptom is the end of the overlap, which comes after the fault in both cases.
+// The time of the symptom is the end of the overlap, which comes after the fault in both cases. Even if that fault
+// is not to blame, the finding names a probe that has it, and so must not say that there was none.
 func TestFaultIsBlamedOnlyIfTheOverlapBeganAfterIt(t *testing.T) {
-	for rivalFrom, want := range map[time.Duration]string{time.Second: "with no fault", 6 * time.Second: "A partition"} {
+	for rivalFrom, want := range map[time.Duration]string{time.Second: "A replica works without the lock", 6 * time.Second: "A partition"} {
 		r := overlapFrom(t, rivalFrom)
 		all := Findings(r)
-		if len(all) != 1 || !strings.Contains(all[0].Title, want) {
+		if len(all) != 1 || !strings.HasPrefix(all[0].Title, want) || strings.Contains(all[0].Title, "no fault") {
 			t.Fatalf("want %q, got %+v of %+v", want, all, r.Verdict)
 		}
 		if s := all[0].Symptom; (s.At < 5*time.Second) != (rivalFrom < 5*time.Second) {

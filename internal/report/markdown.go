@@ -32,8 +32,9 @@ func (v *view) sampleFindings() []*entry {
 			others = append(others, e)
 		}
 	}
+	const maxSent = 5
 	all := slices.Concat(failing, others)
-	return all[:min(len(all), maxStories)]
+	return all[:min(len(all), maxSent)]
 }
 
 // writeMarkdown writes the findings of a section's sample, which must have one.

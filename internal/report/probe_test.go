@@ -331,6 +331,9 @@ func TestLimitationOfARandomRunIsShown(t *testing.T) {
 func TestStoryWithoutReadableRequests(t *testing.T) {
 	none, opaque := lateRelease(), lateRelease()
 	none.Requests = nil
+	for _, r := range []*executor.Result{none, opaque} {
+		r.Verdict.Symptoms[0].Lock = r.History[0].Lock
+	}
 	for i := range opaque.Requests {
 		q := &opaque.Requests[i]
 		q.Text, q.Reply, q.Opaque = fmt.Sprintf("write %d bytes", len(q.Text)), "4 bytes", true
@@ -480,17 +483,16 @@ func TestPageOfManyProbesIsSmall(t *testing.T) {
 	}
 }
 
-func TestToldFindingIsListedWithoutItsStory(t *testing.T) {
+func TestSummaryHasTheStoryOfEachFinding(t *testing.T) {
+	const findings = 8
 	s := probeSummary()
-	s.Findings, s.Interrupted = s.Findings[:1], true
-	f := &s.Findings[0]
-	f.Unconfirmed = true
-	told := render(t, func(b *bytes.Buffer) error { return Tell(b, TerminalOptions{}, *f) })
-	text := terminalText(t, TerminalOptions{Told: []finding.Finding{{Run: f.Run, Symptom: f.Symptom}}}, Section{Probes: s})
-	if !bytes.Contains(told, []byte("DEL lock")) || strings.Contains(text, "DEL lock") {
-		t.Errorf("want the story once:\n%s%s", told, text)
+	s.Findings, s.Interrupted = slices.Repeat(s.Findings[:1], findings), true
+	s.Findings[0].Unconfirmed = true
+	text := terminalText(t, TerminalOptions{}, Section{Probes: s})
+	if n := strings.Count(text, "=> two holders"); n != findings {
+		t.Errorf("%d of %d findings have a story:\n%s", n, findings, text)
 	}
-	if !strings.Contains(text, f.Title+" (unconfirmed)") || strings.Contains(text, "no violation") {
+	if !strings.Contains(text, s.Findings[0].Title+" (unconfirmed)") || strings.Contains(text, "no violation") {
 		t.Errorf("the summary hides the finding:\n%s", text)
 	}
 }

@@ -30,7 +30,7 @@ func inOrder(text string, patterns ...string) bool {
 func TestRaceStories(t *testing.T) {
 	stories := map[string][]string{
 		"nats-get-put": {
-			`Two holders\n +0.001s  c0  Get lock -> not found`, `c1  Get lock -> not found`, `c1  Put .*acquired`, `c0  Put`, `acquired`,
+			`A late acquire takes a lock .*\n +0.001s  c0  Get lock -> not found`, `c1  Get lock -> not found`, `c1  Put .*acquired`, `c0  Put`, `acquired`,
 			`\nOK  the corrected protocol`, `c0  Get lock -> not found`, `c1  Get lock -> not found`, `c0  CompareAndSwap .* -> conflict\n.*\n   The write`,
 		},
 		"natslock-unanswered-put": {`c0  Put .*not delivered`, `c1  Put .*acquired`, `c0  acquired`},

@@ -69,10 +69,9 @@ func TestRaceFileIsTheReproductionInEveryFormat(t *testing.T) {
 	}
 	const replay = "locksim replay run/1/finding.race --subject 'exec:python3 mylock.py' --backend redis"
 	for format, text := range map[string]string{
-		"terminal":       terminalText(t, TerminalOptions{}, s),
-		"after the told": terminalText(t, TerminalOptions{Told: s.Probes.Findings}, s),
-		"page":           html.UnescapeString(readText(t, "run", ReportFile)),
-		"JUnit":          junit.Suites[0].Cases[0].Failure.Text + "\n" + junit.Suites[0].Cases[1].Failure.Text,
+		"terminal": terminalText(t, TerminalOptions{}, s),
+		"page":     html.UnescapeString(readText(t, "run", ReportFile)),
+		"JUnit":    junit.Suites[0].Cases[0].Failure.Text + "\n" + junit.Suites[0].Cases[1].Failure.Text,
 	} {
 		if !inOrder(text, `hold A DEL as late\n`, regexp.QuoteMeta(replay)+`\W`, `no race file: playing it did not`, `locksim replay run/2 --allow-exec`) {
 			t.Errorf("%s:\n%s", format, text)

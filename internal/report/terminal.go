@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/search"
@@ -24,8 +26,6 @@ type TerminalOptions struct {
 	Width int
 	// Verbose prints every finding with a longer story, and the details of every property.
 	Verbose bool
-	// Told lists the findings that [Tell] has written. They are listed without their stories.
-	Told []finding.Finding
 	// Keep, if set, follows the race file of a violation. It is the code that plays that file in a test.
 	Keep string
 }
@@ -35,8 +35,6 @@ const (
 	indent                           = "   "
 	// A story has this many lines besides the events that the checker cites.
 	shortStory, longStory = 14, 200
-	// maxStories limits what is shown unless the output is verbose.
-	maxStories = 5
 )
 
 // Terminal writes the sections as text.
@@ -120,10 +118,9 @@ func (t *terminal) view(v *view) {
 	t.headline(v)
 	for i := range v.Findings {
 		e := &v.Findings[i]
-		featured, told := v.features(e), t.storyWritten(e.Finding)
+		withStory := t.Verbose || v.features(e)
 		// Whoever replays a race file has it already.
-		withRace := (t.Verbose || featured || told) && playedRace(e.Run) == ""
-		t.finding(e, t.Verbose || featured && !told, withRace)
+		t.finding(e, withStory, withStory && playedRace(e.Run) == "")
 	}
 	if len(v.Findings) == 0 && v.probing != nil && v.Sample != nil {
 		t.story(v.passed)
@@ -135,21 +132,13 @@ func (t *terminal) view(v *view) {
 	}
 }
 
-// storyWritten reports whether the story of f has been written. It may have been written before f had
-// an ID.
-func (t *terminal) storyWritten(f finding.Finding) bool {
-	return slices.ContainsFunc(t.Told, func(told finding.Finding) bool {
-		return told.ID != "" && told.ID == f.ID || told.Run == f.Run && told.Symptom.Kind == f.Symptom.Kind
-	})
-}
-
-// features reports whether a summary tells the story of a finding: one of the sample, or else of the first few
-// that call for attention.
+// features reports whether a summary tells the story of a finding: one of the sample, or else any that calls
+// for attention.
 func (v *view) features(e *entry) bool {
 	if v.Sample != nil {
 		return e.Run == v.Sample
 	}
-	return e.Grade != verdict.GradeLimitation && !e.Accepted && e.Number <= maxStories
+	return e.Grade != verdict.GradeLimitation && !e.Accepted
 }
 
 func (t *terminal) finding(e *entry, withStory, withRace bool) {
@@ -202,7 +191,7 @@ func (t *terminal) storyLine(head string, l *story.Line, rows int) {
 	width := t.Width - len(head)
 	room := width*rows - width/2 // wrapping wastes some
 	reply := shorten(l.Reply, max(room/2, room-len(l.Text)))
-	text := shorten(l.Text, room-len([]rune(reply))) + when(reply != "", " -> "+reply)
+	text := shortenAround(l.Text, l.Highlights, room-len([]rune(reply))) + when(reply != "", " -> "+reply)
 	style := cmp.Or(when(l.Kind == story.Symptom, "violation"), when(l.Faulted, "unknown"), when(len(l.Cited) > 0, "bold"))
 	t.hanging(head, len(head), text, style)
 	if len(l.Notes) == 0 {
@@ -218,14 +207,45 @@ func (t *terminal) storyLine(head string, l *story.Line, rows int) {
 	t.hanging(strings.Repeat(" ", left), left, note, style)
 }
 
+// shortenAround is like shorten, but gives up to half of the room to highlights that would be cut out.
+func shortenAround(text string, highlights []string, n int) string {
+	short := shorten(text, n)
+	ends, kept, room := shorten(text, n/2), map[int]string{}, n-n/2
+	for _, h := range highlights {
+		at := strings.Index(text, h)
+		overlaps := slices.ContainsFunc(slices.Collect(maps.Keys(kept)), func(o int) bool { return o < at+len(h) && at < o+len(kept[o]) })
+		if cost := len(h) + len(ellipsis); at >= 0 && cost <= room && !overlaps && !strings.Contains(ends, h) {
+			kept[at], room = h, room-cost
+		}
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(kept)), func(h string) bool { return !strings.Contains(short, h) }) {
+		return short
+	}
+	head, tail := cutMiddle(text, n/2+room)
+	var parts []string
+	for _, at := range slices.Sorted(maps.Keys(kept)) {
+		if end := at + len(kept[at]); end > len(head) && at < len(text)-len(tail) {
+			parts = append(parts, strings.TrimSpace(text[max(at, len(head)):min(end, len(text)-len(tail))]))
+		}
+	}
+	return strings.Join(slices.Concat([]string{head}, parts, []string{tail}), ellipsis)
+}
+
+const ellipsis = " ... "
+
 // shorten cuts text to n characters. It keeps both ends: a request begins with its operation, and ends
 // with its condition or arguments.
 func shorten(text string, n int) string {
-	const ellipsis = " ... "
-	runes := []rune(text)
-	if len(runes) <= n {
+	if utf8.RuneCountInString(text) <= n {
 		return text
 	}
+	head, tail := cutMiddle(text, n)
+	return head + ellipsis + tail
+}
+
+// cutMiddle returns the ends of a text that has more than n characters. They leave room for an ellipsis.
+func cutMiddle(text string, n int) (beginning, end string) {
+	runes := []rune(text)
 	keep := max(n-len(ellipsis), 2)
 	head, tail := keep-keep/2, len(runes)-keep/2
 	// A part of a number or an id would pass for the whole, so leave out all of it.
@@ -235,7 +255,7 @@ func shorten(text string, n int) string {
 	if from, to := valueAt(runes, tail); from < tail && tail < to {
 		tail = to
 	}
-	return string(runes[:head]) + ellipsis + string(runes[tail:])
+	return string(runes[:head]), string(runes[tail:])
 }
 
 // valueAt returns the bounds of the word around a position. They are empty unless the word has a digit.

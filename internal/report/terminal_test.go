@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -12,8 +13,10 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/oracle"
+	"github.com/lockproof/lockproof/internal/wire/wiretest"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -149,6 +152,29 @@ func TestShortenLeavesNoPartOfAValue(t *testing.T) {
 			if strings.ContainsAny(word, "#+0123456789") && !slices.Contains([]string{"T+1.25s", "7", "c0#12"}, word) {
 				t.Errorf("in %d columns: %s", n, shorten(text, n))
 			}
+		}
+	}
+}
+
+// The statements differ only in the middle, which neither the log nor the terminal has room for.
+func TestStoryKeepsWhatTellsStatementsApart(t *testing.T) {
+	const statement = "0 UPDATE scheduler_triggers SET next_fire_time = now(), previous_fire_time = next_fire_time, priority = priority, " +
+		"trigger_state = %s, misfire_instruction = misfire_instruction WHERE scheduler_name = current_user AND " +
+		"trigger_group = current_schema AND job_name = trigger_name -> UPDATE 1"
+	states := []string{"'BLOCKED'", "'WAITING'", "DEFAULT"}
+	var lines []string
+	for _, state := range states {
+		lines = append(lines, fmt.Sprintf(statement, state))
+	}
+	r := &executor.Result{Requests: wiretest.Converse(lines...).Since(0)}
+	r.Params.End = time.Second
+	for i := range r.Requests {
+		r.Requests[i].Answered = r.Requests[i].Delivered
+	}
+	text := render(t, func(b *bytes.Buffer) error { return Tell(b, TerminalOptions{}, finding.Finding{Run: r}) })
+	for _, state := range states {
+		if !strings.Contains(strings.Join(strings.Fields(string(text)), " "), "trigger_state = "+state) {
+			t.Errorf("want %s in\n%s", state, text)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// maxGloss leaves room for the last parameters of a long statement, which are often its condition.
-const maxGloss = 2 * maxLine
+// maxGloss leaves room for a long statement and its last parameters, which are often its condition.
+const maxGloss = 5 * maxLine
 
 // Glossed returns r with its glosses in the place of its texts.
 func (r Request) Glossed() Request {

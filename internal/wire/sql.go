@@ -34,7 +34,7 @@ var dataVerbs = []string{"SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "REPLA
 // sqlRequest describes statements that are sent together. It is named after the first that does more
 // than to set up the session or to begin a transaction.
 func sqlRequest(executed []statement) Request {
-	var texts []string
+	var texts, glosses []string
 	var op, begin, setup string
 	for _, s := range executed {
 		sql := plainSQL(s.sql)
@@ -54,10 +54,14 @@ func sqlRequest(executed []statement) Request {
 			limit = maxPart
 		}
 		texts = append(texts, words(cutMiddle(tidy(sql, maxScanned), limit), labeled("with ", s.parameters)))
+		glosses = append(glosses, words(cutMiddle(tidy(sql, maxScanned), maxGloss-maxLine), labeled("with ", s.parameters)))
 	}
 	text := cmp.Or(strings.Join(texts, "; "), "ping")
 	r := Request{Op: cmp.Or(op, begin, setup, "ping"), Text: text, Background: op == "" && begin == ""}
 	r.Class = sqlClass(executed)
+	if !slices.Equal(glosses, texts) { // what tells two statements apart may be in the middle
+		r.Gloss = strings.Join(glosses, "; ")
+	}
 	switch {
 	case slices.Contains(writeVerbs, op):
 		r.refusal = nothingWritten

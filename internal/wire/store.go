@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
@@ -21,8 +22,18 @@ func StoreCall(client int, method, key, old string, value []byte) Request {
 	case method == "CompareAndSwap":
 		text += " if absent"
 	}
-	return Request{Client: client, Op: method, Class: storeClasses.of(method), Text: text + recordText(value)}
+	r := Request{Client: client, Op: method, Class: storeClasses.of(method), Text: text + recordText(value)}
+	if r.Class == fault.Writes {
+		r.refusal = storeRefusal
+	}
+	if method == "Delete" || method == "Remove" {
+		r.Deletes = &Deletion{Keys: []string{keyText(key)}}
+	}
+	return r
 }
+
+// storeRefusal matches the replies of a store to a write that has had no effect.
+var storeRefusal = regexp.MustCompile(`^(conflict|not found|refused)$`)
 
 // StoreReply describes the reply to a successful store call. revision and value are empty if the
 // method does not return them.

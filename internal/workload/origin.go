@@ -13,17 +13,16 @@ import (
 // An Origin says where a failure may come from. Package explore uses it to tell one bug from two, and to
 // find out which faults a failure needs.
 type Origin struct {
-	// Requests names the requests at which the failure may have arisen, by their purpose, such as
-	// "release". There are several if the fault was not aimed at one, as with an outage of the server. Two
-	// failures with the same symptom are one finding if they have a request in common.
-	Requests []string
+	// Request names the request that the fault has hit, by its purpose, such as "release". Failures with the same
+	// symptom at the same request are one finding.
+	Request string
 	// Parts names the probes that each leave out some of what came before the symptom. Those that are in
 	// the plan are run, even if the user has not selected them. If a part has the same symptom, what it
 	// leaves out is not needed, and the failure belongs to the finding of that part.
 	Parts []string
 }
 
-// ClockReading stands in Origin.Requests for the reading of a clock. A wrong clock disturbs no request,
+// ClockReading stands in Origin.Request for the reading of a clock. A wrong clock disturbs no request,
 // so what it shows is another bug than what a lost or late request shows.
 const ClockReading = "clock"
 

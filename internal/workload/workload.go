@@ -80,8 +80,8 @@ type Workload interface {
 type Namer interface {
 	// Name returns the mechanism of the symptom s of the run r.
 	Name(r *executor.Result, s verdict.Symptom) Mechanism
-	// Title returns the title of a finding. The run r is the simplest one that shows the finding, and s
-	// is its symptom.
+	// Title says what the probe of r has tried, and that this had the symptom s. Package explore/advice
+	// completes or replaces that with what the requests show.
 	Title(r *executor.Result, s verdict.Symptom) string
 	// Trace returns the origin of the symptom s of the run r, which decides the finding that it belongs to.
 	Trace(r *executor.Result, s verdict.Symptom) Origin
@@ -133,7 +133,7 @@ func (Defaults) Title(_ *executor.Result, s verdict.Symptom) string { return s.K
 // Trace lets the step in which the fault began stand for the request.
 func (Defaults) Trace(r *executor.Result, s verdict.Symptom) Origin {
 	p := *r.Scenario.Probe
-	return Origin{Requests: []string{ByFault(p, s).Call}, Parts: WithoutAdditions(p)}
+	return Origin{Request: ByFault(p, s).Call, Parts: WithoutAdditions(p)}
 }
 
 // IDPerProbe returns false.

@@ -28,7 +28,7 @@ func TestAdvice(t *testing.T) {
 		for _, f := range findingsOf(t, r) {
 			if f.Advice != "" {
 				first, _, _ := strings.Cut(f.Advice, ". ") // it tells the pieces apart
-				got = append(got, fmt.Sprintf("%s %s: %s", name, f.Symptom.Kind, strings.TrimSuffix(first, ".")))
+				got = append(got, fmt.Sprintf("%s %s: %s [%s]", name, f.Symptom.Kind, strings.TrimSuffix(first, "."), f.Title))
 			}
 		}
 	}

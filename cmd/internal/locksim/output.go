@@ -20,7 +20,6 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/safefile"
 )
@@ -71,9 +70,8 @@ type output struct {
 	stderr io.Writer
 	sinks  []*sink
 	files  safefile.Set
-	errs   []string          // write errors; a command may add its own before finish
-	repeat string            // see report.Section.Repeat
-	told   []finding.Finding // see report.TerminalOptions.Told
+	errs   []string // write errors; a command may add its own before finish
+	repeat string   // see report.Section.Repeat
 	// patience, if not nil, ends the wait for a report that is still being put together.
 	patience context.Context
 }
@@ -203,7 +201,7 @@ func (o *output) finishComparison(name string, sections []report.Section) error 
 
 func (o *output) terminalOptions() report.TerminalOptions {
 	options := terminalOptions(o.stdout)
-	options.Verbose, options.Told = o.flags.verbose, o.told
+	options.Verbose = o.flags.verbose
 	return options
 }
 

@@ -267,7 +267,6 @@ func (f *probeFlags) update(s *explore.Summary, out *output) {
 // tell prints a finding with its story while the run goes on.
 func (o *output) tell(f finding.Finding) {
 	o.addError(report.Tell(o.stdout, o.terminalOptions(), f))
-	o.told = append(o.told, f)
 }
 
 // probeFolderName returns the default name of the folder for all probes of a lock. It omits the directories

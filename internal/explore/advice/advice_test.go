@@ -41,7 +41,7 @@ func onLast(kind verdict.SymptomKind, h history.Events, requests ...wire.Request
 		s.Events = append(s.Events, i)
 	}
 	p := history.Params{Kind: history.KindLeader, TTL: time.Second, Profile: &history.Profile{Work: history.Work{Every: 1}}}
-	return For(&executor.Result{Params: p, History: h, Requests: requests}, s)
+	return For(&executor.Result{Params: p, History: h, Requests: requests}, s).Advice
 }
 
 func TestLeaders(t *testing.T) {
@@ -142,7 +142,7 @@ func TestOnlyARenewedLeaseIsToldToRetry(t *testing.T) {
 	for _, renewed := range []bool{false, true} {
 		r := &executor.Result{Params: history.Params{Kind: history.KindLibrary, TTL: time.Second, Profile: &history.Profile{Renewed: renewed}}}
 		r.History = history.Events{grant, hit(10*ms, 0, fault.ResetReply, history.Invoke), hit(11*ms, 0, fault.ResetReply, history.OK), lost}
-		if got := For(r, verdict.Symptom{Kind: verdict.LeaseDropped, Lock: "a", At: 12 * ms}); strings.Contains(got, "Retry") != renewed {
+		if got := For(r, verdict.Symptom{Kind: verdict.LeaseDropped, Lock: "a", At: 12 * ms}).Advice; strings.Contains(got, "Retry") != renewed {
 			t.Errorf("renewed %t: %q", renewed, got)
 		}
 	}
@@ -160,7 +160,7 @@ func TestRepeatedTasks(t *testing.T) {
 	} {
 		r := &executor.Result{Params: history.Params{Kind: history.KindTasks, TTL: time.Second, Profile: new(history.Profile)}, History: h}
 		r.Params.Profile.Work.Tasks = history.TaskProfile{Ends: true, Loaded: true}
-		got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "7", Client: 1, At: h[len(h)-1].Time()})
+		got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "7", Client: 1, At: h[len(h)-1].Time()}).Advice
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -179,8 +179,33 @@ func TestDeclaredClockSkew(t *testing.T) {
 		r := &executor.Result{Params: history.Params{Kind: history.KindTasks, TTL: time.Second, Profile: new(history.Profile)}}
 		r.Params.Contract.MaxClockSkew = history.Duration(c.bound)
 		r.History = history.Events{hit(2*ms, 1, fault.ClockOffset, history.Invoke)}
-		if got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "7", At: 5 * ms, Lacks: c.lacks}); !strings.Contains(got, want) {
+		if got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "7", At: 5 * ms, Lacks: c.lacks}).Advice; !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+// A deletion in NATS can compare a revision, and no ID. That of a file can compare nothing.
+func TestAdviceOnAReleaseFitsTheStore(t *testing.T) {
+	h := history.Events{works(1*ms, 0), works(60*ms, 0), works(120*ms, 1), works(200*ms, 0)}
+	for want, taken := range map[string]wire.Request{
+		"an ID":        {Reply: "OK"},
+		"the revision": {Reply: "revision 7"},
+		"no condition": {Reply: "OK", File: true},
+	} {
+		taken.Lease, taken.Sent, taken.Delivered = time.Second, 50*ms, 50*ms
+		release := wire.Request{Reply: "OK", Deletes: &wire.Deletion{}, Sent: 10 * ms, Delivered: 100 * ms}
+		if got := onLateWork(h, taken, release); !strings.Contains(got, want) || strings.Contains(got, " ID") != (want == "an ID") {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// The run does not show that the task would ever come back. A lock that never expires may hold it.
+func TestLostTaskIsNotBlamedOnTheTTL(t *testing.T) {
+	r := &executor.Result{Params: history.Params{Kind: history.KindTasks, TTL: time.Second, Profile: new(history.Profile)}}
+	r.History = history.Events{{At: 1, Op: history.OpTask, Phase: history.Invoke, Task: "7"}, did(2, 0, history.OpExit)}
+	if got := For(r, verdict.Symptom{Kind: verdict.TaskLost, Task: "7", At: 9 * time.Second}).Advice; got == "" || strings.Contains(got, "--ttl") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -2,11 +2,13 @@ package advice
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -43,8 +45,24 @@ const (
 	fencingToken = "If that is unsafe, check fencing tokens at the protected resource."
 )
 
+// revision matches a reply of a store whose conditional writes compare revisions.
+var revision = regexp.MustCompile(`\b(revision|version|ETag) \w`)
+
+// fitted returns the remedy in the terms of the store. Some stores can make a deletion depend only on a revision, and
+// a file system on nothing.
+func (x *scene) fitted(remedy string) string {
+	switch {
+	case remedy != ownID && remedy != compareID:
+	case slices.ContainsFunc(x.run.Requests, func(q wire.Request) bool { return q.File }):
+		return "Removing a file has no condition, so a holder whose lease may have ended must leave it."
+	case slices.ContainsFunc(x.run.Requests, func(q wire.Request) bool { return revision.MatchString(q.Reply) }):
+		return "Free the lock only if it still has the revision of this lease's own last write."
+	}
+	return remedy
+}
+
 // undeclared relies on the checker, which has checked the run again with the declaration.
-func undeclared(x *scene) string {
+func undeclared(x *scene) Cause {
 	if x.run.Params.HasReplicas() {
 		return sayIf(x.Declare.Lease != "" && (x.Declare.Lease != history.Renewed || x.renews()), "This is no violation with --lease %s.", x.Declare.Lease)
 	}
@@ -68,37 +86,38 @@ func (x *scene) renews() bool {
 	return x.profile.Renewed
 }
 
-func serverClockJumped(x *scene) string {
+func serverClockJumped(x *scene) Cause {
 	return sayIf(x.Lacks != "" && x.hasFault(fault.StoreClock), "The server's clock jumped, and no lease that it times can survive that.")
 }
 
-func serverLostWrite(x *scene) string {
+func serverLostWrite(x *scene) Cause {
 	return sayIf(x.Lacks != "" && x.hasFault(fault.LostWrite), "The server lost a write that it had confirmed.")
 }
 
-func skewExceeded(x *scene) string {
+func skewExceeded(x *scene) Cause {
 	return sayIf(x.Lacks == verdict.LacksSkewTolerance, "The clocks differed by more than the declared %s.", x.run.Params.Contract.MaxClockSkew)
 }
 
-func withinDeclaredSkew(x *scene) string {
+func withinDeclaredSkew(x *scene) Cause {
 	bound := x.run.Params.Contract.MaxClockSkew
-	return sayIf(bound > 0 && onlyClocksWrong(x) != "", "Nothing was wrong but a clock, and that by no more than the declared %s.", bound)
+	return sayIf(bound > 0 && onlyClocksWrong(x).Advice != "", "Nothing was wrong but a clock, and that by no more than the declared %s.", bound)
 }
 
 // onlyClocksWrong disregards a delay that is too short to cost a lease, with which a probe may order requests.
-func onlyClocksWrong(x *scene) string {
+func onlyClocksWrong(x *scene) Cause {
 	skews := func(f span) bool { return f.Fault.Impact() == fault.Skews }
 	other := func(f span) bool { return !skews(f) && (f.Fault.Impact() != fault.Delays || f.to-f.from > x.ttl/4) }
 	killed := slices.ContainsFunc(x.events, isKill)
 	wrong, ok := last(x.faults, skews)
-	return sayIf(ok && !killed && !slices.ContainsFunc(x.faults, other), "Nothing was wrong but the clock of c%d.", wrong.Client)
+	return sayIf(ok && !killed && !slices.ContainsFunc(x.faults, other), "Nothing was wrong but the clock of c%d.", wrong.Client).
+		because(lapses(x).clause)
 }
 
 func isKill(e history.Event) bool {
 	return e.Op == history.OpCrash || e.Op == history.OpExit && e.Phase == history.Info
 }
 
-func halfOpen(x *scene) string {
+func halfOpen(x *scene) Cause {
 	f, ok := last(x.faults, func(f span) bool { return f.is(fault.HalfOpen) })
 	silent := ok && x.run.Params.HasReplicas() && !x.profile.Permanent &&
 		!x.did(f.Client, history.OpRequest, f.from+x.ttl, x.At) && !x.did(f.Client, history.OpExit, f.from, x.At)

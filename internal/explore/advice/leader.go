@@ -77,7 +77,7 @@ func (x *scene) runs(client int) bool {
 	return ok && e.Op == history.OpStart
 }
 
-func childrenLive(x *scene) string {
+func childrenLive(x *scene) Cause {
 	f, ok := last(x.faults, func(f span) bool { return f.is(fault.KillMain) })
 	op := history.OpWork
 	if x.Kind == verdict.Stuck {
@@ -105,19 +105,21 @@ func (x *scene) lastDeletion() (wire.Request, bool) {
 	return q, q.Deletes != nil && !disturbed && until-q.Delivered < x.ttl
 }
 
-func ownDeletionLate(x *scene) string {
+func ownDeletionLate(x *scene) Cause {
 	q, ok := x.lastDeletion()
 	overtaken := slices.ContainsFunc(x.run.Requests, func(o wire.Request) bool {
 		return o.Client == q.Client && o.Lease > 0 && o.Sent > q.Sent && o.TookEffect() > 0 && o.TookEffect() < q.Delivered
 	})
-	return sayIf(ok && q.Client == x.Client && overtaken, "c%d's release of one lease took effect during its next.", q.Client)
+	return sayIf(ok && q.Client == x.Client && overtaken, "c%d's release of one lease took effect during its next.", q.Client).
+		because("its late release removes its own next lease")
 }
 
 // otherDeletionLate requires that the deletion comes from a former leader. Another replica's may be meant as a takeover.
-func otherDeletionLate(x *scene) string {
+func otherDeletionLate(x *scene) Cause {
 	q, ok := x.lastDeletion()
 	return sayIf(ok && q.Client != x.Client && x.did(q.Client, history.OpWork, 0, q.Sent) && x.ledBefore(q.Delivered),
-		"c%d freed the lock after c%d had got it.", q.Client, x.Client)
+		"c%d freed the lock after c%d had got it.", q.Client, x.Client).
+		because("a former leader removes its successor's lock")
 }
 
 // newcomer returns the fault that hit the replica with the symptom before that had done any work, and its first work.
@@ -130,36 +132,40 @@ func (x *scene) newcomer() (f span, began time.Duration, ok bool) {
 	return f, units[0], ok && units[0]-f.to < x.ttl/2
 }
 
-func worksOnOldReply(x *scene) string {
+func worksOnOldReply(x *scene) Cause {
 	f, began, ok := x.newcomer()
 	rival, has := x.rival()
 	return sayIf(ok && has && f.has(rival.Time()) && f.to-f.from > x.ttl/2 && x.waitedForReply(f, began),
-		"c%d relied on a reply from before c%d got the lock.", x.Client, rival.Client)
+		"c%d relied on a reply from before c%d got the lock.", x.Client, rival.Client).
+		because("it trusts a reply from before the takeover")
 }
 
-func startsRace(x *scene) string {
+func startsRace(x *scene) Cause {
 	f, _, ok := x.newcomer()
 	rival, has := x.rival()
 	// The fault may end as soon as the rival has the lock, which is before its first work.
 	meanwhile := f.from <= rival.Time() && rival.Time()-f.to < x.ttl/4
 	return sayIf(ok && has && f.is(fault.DelayRequest) && meanwhile,
-		"A request of c%d arrived after c%d had asked for the lock, and both got it.", x.Client, rival.Client)
+		"A request of c%d arrived after c%d had asked for the lock, and both got it.", x.Client, rival.Client).
+		because("its late request succeeds although the lock is taken")
 }
 
-func worksOnError(x *scene) string {
+func worksOnError(x *scene) Cause {
 	f, _, ok := x.newcomer()
 	rival, has := x.rival()
-	return sayIf(ok && has && fails(f) && rival.Time() < f.from, "c%d began to work after its request had failed.", x.Client)
+	return sayIf(ok && has && fails(f) && rival.Time() < f.from, "c%d began to work after its request had failed.", x.Client).
+		because("it takes an error for a grant")
 }
 
 // staleWriteAccepted requires a former leader that a fault has kept from renewing. A replica that never led, or
 // whose lock was taken away, has another bug.
-func staleWriteAccepted(x *scene) string {
+func staleWriteAccepted(x *scene) Cause {
 	unit, ok := last(x.events, func(e history.Event) bool { return e.Op == history.OpWork && e.Client == x.Client })
 	f, hit := last(x.faults, func(f span) bool { return f.cutsOff(x.Client) || f.hits(x.Client) && f.Fault.Impact() == fault.Pauses })
 	rival, has := x.rival()
 	return sayIf(ok && unit.Conditional && hit && has && f.has(rival.Time()) && f.to-f.from > x.ttl/2 && x.ledBefore(f.from),
-		"The server accepted a write of c%d after c%d had taken over.", x.Client, rival.Client)
+		"The server accepted a write of c%d after c%d had taken over.", x.Client, rival.Client).
+		because("the server accepts a former leader's write")
 }
 
 // worksUnconfirmed reports whether the replica with the symptom worked after a time, although none of its requests
@@ -176,7 +182,7 @@ func (x *scene) worksUnconfirmed(f span, after time.Duration) bool {
 	})
 }
 
-func worksWhileCutOff(x *scene) string {
+func worksWhileCutOff(x *scene) Cause {
 	f, ok := last(x.faults, func(f span) bool { return f.cutsOff(x.Client) })
 	rival, has := x.rival()
 	lostMeanwhile := f.has(x.At) || has && f.has(rival.Time())
@@ -187,41 +193,45 @@ func worksWhileCutOff(x *scene) string {
 	// A rival that comes at the very start of the fault has got the lock in another way.
 	mayHaveExpired := f.to-f.from > x.ttl/2 && lost-f.from > x.ttl/4
 	return sayIf(ok && lostMeanwhile && mayHaveExpired && x.ledBefore(f.from) && x.worksUnconfirmed(f, lost),
-		"c%d went on working although the server had not answered it for long enough to lose the lock.", x.Client)
+		"c%d went on working although the server had not answered it for long enough to lose the lock.", x.Client).
+		because("it does not stop while the server is silent")
 }
 
-func worksAfterPause(x *scene) string {
+func worksAfterPause(x *scene) Cause {
 	f, ok := last(x.faults, func(f span) bool { return f.hits(x.Client) && f.Fault.Impact() == fault.Pauses })
 	rival, has := x.rival()
 	return sayIf(ok && has && f.has(rival.Time()) && f.to-f.from > x.ttl/2 && x.ledBefore(f.from) && x.worksUnconfirmed(f, f.to),
-		"c%d was paused until c%d had taken over, and then went on working.", x.Client, rival.Client)
+		"c%d was paused until c%d had taken over, and then went on working.", x.Client, rival.Client).
+		because("it goes on without confirming its lease")
 }
 
 // neverRenews requires a rival that was kept waiting for a lease, because a lock that excludes nobody has another bug.
-func neverRenews(x *scene) string {
+func neverRenews(x *scene) Cause {
 	rival, has := x.rival()
 	units, took := x.workOf(x.Client), rival.Time()
 	if !has || len(x.faults) > 0 || len(units) == 0 {
-		return ""
+		return Cause{}
 	}
 	waited := x.did(rival.Client, history.OpRequest, units[0], took-x.ttl/4) && took-units[0] > x.ttl/2
 	return sayIf(waited && x.did(x.Client, history.OpRequest, 0, units[0]) && !x.did(x.Client, history.OpRequest, units[0], took),
-		"c%d sent no request for the lock from its first work until c%d took over.", x.Client, rival.Client)
+		"c%d sent no request for the lock from its first work until c%d took over.", x.Client, rival.Client).
+		because("the leader does not renew its lease")
 }
 
-func hadLed(x *scene) string {
-	return sayIf(len(x.workOf(x.Client)) > 0, "c%d had been the leader before.", x.Client)
+func hadLed(x *scene) Cause {
+	return sayIf(len(x.workOf(x.Client)) > 0, "c%d had been the leader before.", x.Client).
+		because("a former leader writes its successor's record")
 }
 
 // repeatedOnError requires that the request failed after the job had been done, because a replica that reads too
 // early repeats the job whatever becomes of its other requests.
-func repeatedOnError(x *scene) string {
+func repeatedOnError(x *scene) Cause {
 	f, _, ok := x.newcomer()
 	before, has := last(x.events, func(e history.Event) bool { return e.Op == history.OpWork && e.Client != x.Client })
 	return sayIf(ok && has && fails(f) && before.Time() < f.from, "c%d did the job again after its request had failed.", x.Client)
 }
 
-func waitedAndRepeated(x *scene) string {
+func waitedAndRepeated(x *scene) Cause {
 	before, ok := last(x.events, func(e history.Event) bool { return e.Op == history.OpWork && e.Client != x.Client })
 	start, _ := last(x.events, func(e history.Event) bool { return e.Op == history.OpStart && e.Client == x.Client })
 	end, _ := last(x.events, func(e history.Event) bool { return e.Op == history.OpExit && e.Client == before.Client })
@@ -229,25 +239,28 @@ func waitedAndRepeated(x *scene) string {
 		"c%d began before c%d had finished, and then did the job again.", x.Client, before.Client)
 }
 
-func outlastsKill(x *scene) string {
+func outlastsKill(x *scene) Cause {
 	work, _ := last(x.events, func(e history.Event) bool { return e.Op == history.OpWork })
 	kill, ok := last(x.events, func(e history.Event) bool { return isKill(e) && e.Client == work.Client && e.At >= work.At })
 	asks := slices.ContainsFunc(x.events, func(e history.Event) bool { return e.Op == history.OpRequest && e.At > kill.At })
-	return sayIf(ok && asks && x.profile.Permanent, "After c%d had been killed, nobody who asked for the lock got to work.", kill.Client)
+	return sayIf(ok && asks && x.profile.Permanent, "After c%d had been killed, nobody who asked for the lock got to work.", kill.Client).
+		because("the lock of a dead leader does not expire")
 }
 
-func holdsAndIdles(x *scene) string {
+func holdsAndIdles(x *scene) Cause {
 	claim, ok := last(x.events, func(e history.Event) bool { return e.Op == history.OpClaim })
 	return sayIf(ok && claim.Phase == history.OK && claim.Time()+claim.TTL > x.At && x.runs(claim.Client),
-		"c%d has a valid lease, and does not work.", claim.Client)
+		"c%d has a valid lease, and does not work.", claim.Client).
+		because("a replica holds the lock and is idle")
 }
 
 // stoppedAsking requires that no other replica runs, because a replica also sends nothing while it waits for a holder.
-func stoppedAsking(x *scene) string {
+func stoppedAsking(x *scene) Cause {
 	f, ok := last(x.faults, func(f span) bool { return f.hits(x.Client) })
 	alone := !slices.ContainsFunc(x.events, func(e history.Event) bool { return e.Op == history.OpStart && e.Client != x.Client && x.runs(e.Client) })
 	replaced := slices.ContainsFunc(x.events, func(e history.Event) bool { return e.Op == history.OpWork && e.Client != x.Client && e.Time() > f.from })
 	silent := f.to < x.At-x.ttl && !x.did(x.Client, history.OpRequest, f.to+x.ttl/2, x.At)
 	return sayIf(ok && alone && replaced && silent && x.runs(x.Client) && x.ledBefore(f.from) && !x.profile.Permanent,
-		"c%d still runs, but sends no more requests for the lock.", x.Client)
+		"c%d still runs, but sends no more requests for the lock.", x.Client).
+		because("a replica stops asking for the lock")
 }

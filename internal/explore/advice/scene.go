@@ -1,7 +1,6 @@
 package advice
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -18,6 +17,7 @@ type scene struct {
 	profile history.Profile
 	ttl     time.Duration
 	events  history.Events
+	locks   []string
 	// faults, calls and holds are those that had begun. The calls and holds are of the symptom's lock.
 	faults, calls, holds []span
 }
@@ -39,6 +39,9 @@ func newScene(r *executor.Result, s verdict.Symptom) *scene {
 		if e.Time() > s.At {
 			x.events = r.History[:i]
 			break
+		}
+		if e.Lock != "" && !slices.Contains(x.locks, e.Lock) {
+			x.locks = append(x.locks, e.Lock)
 		}
 		returns := func(o history.Event) bool { return o.Op == e.Op && o.Phase != history.Invoke }
 		switch {
@@ -99,12 +102,4 @@ func (x *scene) did(client int, op history.Op, from, to time.Duration) bool {
 // hasFault reports whether a fault had one of the effects.
 func (x *scene) hasFault(effects ...fault.Effect) bool {
 	return slices.ContainsFunc(x.faults, func(f span) bool { return f.is(effects...) })
-}
-
-// sayIf returns the sentence if it is true, and otherwise "".
-func sayIf(observed bool, format string, args ...any) string {
-	if !observed {
-		return ""
-	}
-	return fmt.Sprintf(format, args...)
 }

@@ -83,7 +83,7 @@ func countRepeats(lines []*Line) (kept []*Line) {
 			if l.shows(history.OpWork) {
 				open[shape] = l
 			}
-		case first != nil && !l.essential():
+		case first != nil && !l.essential() && !l.basis:
 			first.waits = first.waits || l.waits
 			first.repeats, first.until = first.repeats+1, l.At
 			continue
@@ -156,7 +156,8 @@ func rank(lines []*Line) []int {
 }
 
 // decisiveRequests returns the first request that failed after each fault and cited event, such as an acknowledgment, the
-// first with which each client got each new error, and the last that freed something before the symptom.
+// first with which each client got each new error, the last that freed something before the symptom, and the wrong
+// writes with their reads.
 func decisiveRequests(lines []*Line) []int {
 	found := nearest(lines, +1, func(j int) bool { return lines[j].failed })
 	told := map[string]bool{}
@@ -166,6 +167,9 @@ func decisiveRequests(lines []*Line) []int {
 			if key := l.Who() + varying.ReplaceAllString(l.Reply, "#"); !told[key] {
 				found, told[key] = append(found, i), true
 			}
+		}
+		if l.basis {
+			found = append(found, i)
 		}
 		if l.frees {
 			freed = i

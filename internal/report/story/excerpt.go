@@ -41,6 +41,8 @@ type excerpt struct {
 	waits    []*Span
 	requests []wire.Request
 	short    *abbreviator
+	// bases has the wrong writes, and the reads on which they rested.
+	bases map[requestKey]bool
 	// taskNames, if not nil, matches the names that requests have for the task of the finding.
 	taskNames *regexp.Regexp
 	// failsAnew reports whether a request has got an error that did not occur before the first fault.
@@ -59,15 +61,17 @@ func newExcerpt(f finding.Finding) *excerpt {
 	if !r.Params.Kind.IsProbe() { // A probe is short, and all of it may matter.
 		x.narrow(f)
 	}
+	var all []wire.Request
 	for _, q := range r.Requests {
-		x.requests = append(x.requests, q.Glossed())
+		all = append(all, q.Glossed())
 	}
-	x.failsAnew = wire.NewErrors(x.requests, r.FirstFault())
-	x.requests = slices.DeleteFunc(x.requests, func(q wire.Request) bool { return !x.hasRequest(&q) })
+	x.failsAnew = wire.NewErrors(all, r.FirstFault())
+	x.requests = slices.DeleteFunc(slices.Clone(all), func(q wire.Request) bool { return !x.hasRequest(&q) })
 	if r.Params.Kind == history.KindTasks && f.Symptom.Kind != "" {
 		x.followTask(f)
 	}
 	x.arrangeSpans()
+	x.findBases(all)
 	var tasks []string
 	for i := range r.History {
 		if task := r.History[i].Task; task != "" {
@@ -401,7 +405,7 @@ func (x *excerpt) requestLines() (lines []*Line) {
 		}
 		l := Line{Kind: Request, Client: q.Client, Text: x.short.request(q.Text), Reply: x.short.request(q.Reply), effect: q.Fault, order: len(x.History)}
 		l.failed, l.newError = failed, x.failsAnew(&q)
-		l.namesTask = x.namesTask(&q)
+		l.namesTask, l.basis = x.namesTask(&q), x.bases[keyOf(&q)]
 		l.frees = (q.Deletes != nil || q.Releases != wire.Hold{}) && q.Outcome() == wire.Applied
 		if q.Fault != "" {
 			if i := slices.IndexFunc(x.History, func(e history.Event) bool { return aimedAt(&e, &q) }); i >= 0 {

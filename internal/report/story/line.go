@@ -20,6 +20,8 @@ type Line struct {
 	// and how often it was repeated.
 	Text, Reply string
 	Notes       []string
+	// Highlights are the parts of a long Text that should be kept if it is shortened, the most telling first.
+	Highlights []string
 	// Undelivered reports that the request has not reached the server at this line, and Unanswered that its reply
 	// has not reached the client.
 	Undelivered, Unanswered bool
@@ -40,6 +42,8 @@ type Line struct {
 	// failed reports that the request was lost or held up, or has a newError, which is one that came only after a fault.
 	// frees reports that it deleted or released something.
 	failed, newError, frees bool
+	// basis reports that the line is a wrong write, or the read on which that rested.
+	basis bool
 	// namesTask reports that the request or its reply refers to the task of the finding.
 	namesTask bool
 	// waits reports that the line belongs to an acquire that had to wait for too long.

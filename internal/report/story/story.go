@@ -47,6 +47,7 @@ func Of(f finding.Finding, limit int) Story {
 	}
 	s := Story{Lines: abridge(lines, limit, leadIn)}
 	s.Omitted = len(lines) - len(s.Lines)
+	setHighlights(s.Lines)
 	for _, l := range s.Lines {
 		l.Holders = x.holders(l.At)
 		if l.event != nil {

@@ -420,3 +420,21 @@ func TestPassingProbeIsToldAroundItsFault(t *testing.T) {
 		t.Error("the story omits the client that acquired right after the fault")
 	}
 }
+
+// The read looks like the polls before it, and many other requests follow the write.
+func TestWrongWriteKeepsItsRead(t *testing.T) {
+	for _, kind := range []history.Kind{history.KindLibrary, history.KindRandom} {
+		r := newProbe()
+		r.Params.Kind = kind
+		r.call(1, history.OpAcquire, "SET").cite()
+		for revision := 20; revision < 25; revision++ {
+			r.request(0, "Get lock-1", fmt.Sprint("revision ", revision)).Class = fault.Reads
+		}
+		r.request(0, "Update lock-1 if revision 24", "revision 25").Class = fault.Writes
+		for i := range 20 {
+			r.request(2, strings.Repeat("a", i+1), "OK")
+		}
+		r.call(2, history.OpAcquire, "SET").cite()
+		r.want(t, 4, `c0 Get lock-1 -> revision 24 .*\nc0 Update`)
+	}
+}

@@ -87,11 +87,11 @@ const (
 // Trace returns the origin of a symptom.
 func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	p := *r.Scenario.Probe
-	o := workload.Origin{Requests: requestsOf(p, w.Name(r, s), s.Client), Parts: workload.WithoutAdditions(p)}
+	o := workload.Origin{Request: requestOf(p, w.Name(r, s), s.Client), Parts: workload.WithoutAdditions(p)}
 	if takesOverEarly(r, s) {
-		o.Requests = []string{atTakeover}
+		o.Request = atTakeover
 	}
-	if slices.Contains(o.Requests, atRace) && p.HasFault() {
+	if o.Request == atRace && p.HasFault() {
 		o.Parts = append(o.Parts, replica.Together) // the same race, left to chance
 	}
 	for _, f := range workload.OtherFaults(r, s) {
@@ -108,33 +108,31 @@ func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	return o
 }
 
-// requestsOf returns the requests at which a failure of p with the mechanism m may have arisen. The
+// requestOf returns the request at which a failure of p with the mechanism m has most likely arisen. The
 // given client shows the failure.
-func requestsOf(p script.Probe, m workload.Mechanism, client int) []string {
+func requestOf(p script.Probe, m workload.Mechanism, client int) string {
 	// A race and a late grant explain two leaders. If nobody works, the delay has only made a request fail.
 	stuck := m.Symptom == verdict.Stuck
 	switch {
 	case m.General() && m.Symptom != verdict.Overwrite:
-		return []string{workload.LockCall}
+		return workload.LockCall
 	case p.Fault.Impact() == fault.Skews:
-		return []string{workload.ClockReading}
+		return workload.ClockReading
 	case p.Fault.Effect == fault.KillMain:
-		return []string{string(orphanedTrigger)}
+		return string(orphanedTrigger)
 	case !p.HasFault(), !stuck && (p.Reaction == script.CutsIn || p.Reaction == script.CutsInAndLeaves):
-		return []string{atRace}
+		return atRace
 	case !stuck && p.Reaction == cutOff:
-		return []string{atLateGrant}
+		return atLateGrant
 	case p.Fault.Effect == fault.Terminate, p.Reaction == replica.Terminated, p.Reaction == comesBack && client != script.Victim:
 		// A former leader that comes back can harm only its successor by a release.
-		return []string{atRelease}
-	case p.Fault.Target == fault.Store:
-		return []string{atRenewal, atAttempt}
-	case p.Point.Step == Leader && p.Fault.Effect == fault.Latency && !stuck:
-		return []string{atRenewal, atLateGrant} // it delays both requests and replies
-	case p.Point.Step == Leader:
-		return []string{atRenewal}
+		return atRelease
+	case p.Fault.Target == fault.Store && client != script.Victim:
+		return atAttempt
+	case p.Fault.Target == fault.Store, p.Point.Step == Leader:
+		return atRenewal
 	}
-	return []string{atAttempt}
+	return atAttempt
 }
 
 // takesOverEarly reports whether s shows a standby, which no fault has hit, taking a lease that is still valid. The
@@ -159,6 +157,8 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	switch {
 	case s.Kind == verdict.ReplicaFails && failsAfterDeletion(r, s):
 		return "A replica deletes the record of another, which then fails"
+	case s.Kind == verdict.ReplicaFails && p.HasFault():
+		return s.Kind.Describe().Title
 	case s.Kind == verdict.ReplicaFails:
 		return "A replica fails without any fault"
 	case s.Kind == verdict.ShortLease:

@@ -183,16 +183,6 @@ func TestTitleBlamesNoFaultOfAnotherReplica(t *testing.T) {
 	}
 }
 
-// A leader that counts its lease from a reply shows that one bug on a slow network too.
-func TestSlowNetworkMakesGrantsLate(t *testing.T) {
-	r := guessedRun(works(0, 1000*ms, 4000*ms))
-	r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: fault.Latency}}
-	got := (Workload{}).Trace(r, verdict.Symptom{Kind: verdict.LateWork, At: 4000 * ms}).Requests
-	if !slices.Contains(got, atRenewal) || !slices.Contains(got, atLateGrant) {
-		t.Errorf("got %q", got)
-	}
-}
-
 // c0 fails after the last of the requests.
 func TestTitleOfAFailureNamesADeletion(t *testing.T) {
 	const (
@@ -240,8 +230,8 @@ func TestEarlyTakeoverIsNotBlamedOnTheLeadersFault(t *testing.T) {
 		fault.KillMain: atTakeover, fault.Partition: atTakeover, fault.ClockJump: workload.ClockReading,
 	} {
 		r := overwrittenRun(effect, time.Second)
-		got, title := (Workload{}).Trace(r, early).Requests, (Workload{}).Title(r, early)
-		if len(got) != 1 || got[0] != want || strings.HasPrefix(title, "A standby") != (want == atTakeover) {
+		got, title := (Workload{}).Trace(r, early).Request, (Workload{}).Title(r, early)
+		if got != want || strings.HasPrefix(title, "A standby") != (want == atTakeover) {
 			t.Errorf("%s: %q arose at %q, want %q", effect, title, got, want)
 		}
 	}

@@ -28,28 +28,27 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return lockMechanism(r, s)
 }
 
-// Trace returns the origin of a symptom. Its request is the call that is blamed.
+// Trace returns the origin of a symptom. Its request is the call that is blamed, or without a fault the last
+// unusual call.
 func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	p := *r.Scenario.Probe
 	m := w.Name(r, s)
-	o := workload.Origin{Requests: []string{m.Call}, Parts: workload.WithoutAdditions(p)}
+	o := workload.Origin{Request: m.Call, Parts: workload.WithoutAdditions(p)}
 	switch {
+	case m.Trigger == workload.NoFault:
+		o.Request = causeIn(callsBefore(r, s.At))
 	case m.Call == script.StepRetry:
 		// Both this step and StepReuse test the victim's next lease after the fault.
-		o.Requests = []string{script.StepReuse}
+		o.Request = script.StepReuse
 	case p.IsFollowUp() && workload.TriggerOf(p.Fault, script.Stays) == workload.ClockSkew,
 		m.Call == workload.LockCall && m.Trigger == workload.ClockSkew:
-		o.Requests = []string{workload.ClockReading}
-	case m.Call == secondCall:
-		o.Requests = nil // the second fault may hit any call
-	}
-	if p.IsFollowUp() && !slices.Contains(o.Requests, workload.ClockReading) {
-		// A follow-up may only reveal what the first fault has left behind.
-		o.Requests = append(o.Requests, string(p.FindStep().Call))
-	}
-	if s.Kind == verdict.StuckWaiter && p.Fault.Target == fault.Store {
+		o.Request = workload.ClockReading
+	case s.Kind == verdict.StuckWaiter && p.Fault.Target == fault.Store:
 		// Whatever the victim was doing, the fault has hit the waiter's requests too.
-		o.Requests = append(o.Requests, string(script.Acquiring))
+		o.Request = string(script.Acquiring)
+	case m.Call == secondCall, m.Trigger == workload.AfterFault:
+		// A follow-up may only reveal what the first fault has left behind.
+		o.Request = string(p.FindStep().Call)
 	}
 	switch second := p.Second; {
 	case second == script.CutOff:

@@ -1,6 +1,6 @@
 package library
 
-// This file has the titles of a library's findings.
+// This file words what a library's probe has tried, for the title of a finding.
 
 import (
 	"cmp"
@@ -15,8 +15,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Title returns the title of a finding. The run r is the simplest one that shows the finding, and s is
-// its symptom.
+// Title says which calls and faults of the run r have led to the symptom s.
 func (w Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	if r.Params.Contract.Lease == history.Permanent && s.Kind == verdict.ShortLease {
 		return "The lease is declared permanent, but it expires"
@@ -51,12 +50,11 @@ func titleOf(m workload.Mechanism, p script.Probe, calls script.Sequence) string
 	words := m.Symptom.Describe()
 	cause := p.Fault.Effect.Noun()
 	switch {
-	case writtenTitles[m.Kind()] != "":
-		return writtenTitles[m.Kind()]
-	case m.Symptom == verdict.Blocked && p.HasFault():
-		cause = "a brief fault " + placeOf(p)
-	case m.Symptom == verdict.LeaseDropped && p.Fault.Impact() == fault.Skews:
-		// The general title speaks of a brief fault.
+	case p.HasFault() && (m.Symptom == verdict.Blocked || m.Symptom == verdict.LeaseDropped && p.Fault.Impact() != fault.Skews):
+		cause += " " + placeOf(p)
+	case m.Symptom == verdict.LeaseDropped && p.HasFault():
+	case m.Call == script.StepRetry, m.Call == script.StepReuse:
+		return "After " + cause + ", the client's next acquire " + words.Effect
 	case m.Trigger == workload.AnyFault:
 		return words.Title
 	case m.Trigger == workload.NoFault:
@@ -68,11 +66,14 @@ func titleOf(m workload.Mechanism, p script.Probe, calls script.Sequence) string
 		cause = "a retry after " + cause
 	case m.Trigger == workload.AfterFault && len(calls) == 0:
 		// The fault alone has done it.
+	case m.Trigger == workload.AfterFault && causeIn(calls) == "" && calls[len(calls)-1].Verb() == script.VerbRelease:
+		cause = "a release after " + cause
 	case m.Trigger == workload.AfterFault:
 		cause = cmp.Or(causeIn(calls), "a call") + " after " + cause
 	case m.Call == secondCall:
 		cause = p.Second.Fault.Effect.Noun() + " after " + cause
-	case m.Trigger == workload.CanceledCall, m.Trigger == workload.LateCall && p.Fault.Effect == fault.DelayRequest:
+	case m.Trigger == workload.CanceledCall,
+		m.Trigger == workload.LateCall && (p.Fault.Effect == fault.DelayRequest || m.Call != string(p.FindStep().Call)):
 		cause = "a " + string(m.Trigger) + " " + m.Call
 	case m.Call != workload.LockCall && m.Call != workload.ServerCall:
 		cause += " " + placeOf(p)
@@ -121,16 +122,4 @@ var causePhrases = map[string]string{
 	script.VerbReleaseOther: "releasing a second lock",
 	script.VerbBusy:         "a call in flight on another lock",
 	script.VerbClose:        "closing a client",
-}
-
-// writtenTitles has the titles that are written by hand, because they explain a finding better than
-// the name of the probe's script or fault would. A key is a Mechanism.Kind: call/trigger/symptom.
-var writtenTitles = map[string]string{
-	"release/late/two-holders": "A late release removes the next holder's lock",
-	"release/late/lease-lost":  "A late release ends the next holder's lease",
-	"retry/any/two-holders":    "A client that lost the lock takes it from the next holder",
-	"retry/any/lease-lost":     "A valid lease ends when a client that lost the lock acquires again",
-	"reuse/any/two-holders":    "After a fault, the client's next lease does not hold",
-	"reuse/any/lease-lost":     "After a fault, the client loses its next lease",
-	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
 }

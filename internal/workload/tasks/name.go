@@ -72,8 +72,6 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 // The requests at which a failure can arise, besides those of the steps Claim, Ack and Requeue; see
 // workload.Origin.
 const (
-	// atUpkeep stands for the requests that belong to no step, such as heartbeats.
-	atUpkeep = "upkeep"
 	// atShutdown stands for what a replica does when it is asked to end, or has lost its main process.
 	atShutdown = "shutdown"
 	// atOverrun stands for the renewals that a slow task needs, and atFailure for what a replica does
@@ -85,8 +83,8 @@ const (
 // Trace returns the origin of a symptom.
 func (Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	p := *r.Scenario.Probe
-	o := workload.Origin{Requests: requestsOf(r, s), Parts: workload.WithoutAdditions(p)}
-	if slices.Contains(o.Requests, atShutdown) {
+	o := workload.Origin{Request: blamedRequest(r, s), Parts: workload.WithoutAdditions(p)}
+	if o.Request == atShutdown {
 		// If a plain crash does the same harm, the manner in which the replica ends plays no part.
 		o.Parts = append(o.Parts,
 			workload.ProbeName(p.Point, fault.Crash, script.Stays), workload.ProbeName(p.Point, fault.Crash, p.Reaction))
@@ -110,44 +108,40 @@ func (Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	return o
 }
 
-// requestsOf returns the requests at which the symptom s of r may have arisen.
-func requestsOf(r *executor.Result, s verdict.Symptom) []string {
+// blamedRequest returns the request at which the symptom s of r has most likely arisen.
+func blamedRequest(r *executor.Result, s verdict.Symptom) string {
 	f := taskFault(r.Scenario.Probe)
 	step := stepOf(r, s)
 	unbegun := harmsUnbegunTask(r.History, s)
 	switch {
 	case f.Effect == "":
-		return []string{Claim}
+		return Claim
 	case f.Impact() == fault.Skews:
-		return []string{workload.ClockReading}
+		return workload.ClockReading
 	case f.Effect == fault.Terminate, f.Effect == fault.KillMain, r.Scenario.Probe.Reaction == replica.Terminated:
-		return []string{atShutdown}
+		return atShutdown
 	case s.Overrun > 0:
-		return []string{atOverrun}
+		return atOverrun
 	case f.Impact() == fault.HitsTask && step == Work:
-		return []string{atFailure}
+		return atFailure
 	case f.Effect == fault.Crash && s.Kind != verdict.TaskLost:
-		return []string{Requeue} // the dead replica does nothing, so the harm comes from the recovery
+		return Requeue // the dead replica does nothing, so the harm comes from the recovery
 	case step == Claim && hitsBothSteps(r.Scenario.Probe) && !unbegun:
-		return []string{Claim, Ack}
+		return Ack
 	case step == Claim, step == Ack, step == Requeue:
-		return []string{step}
+		return step
 	case f.Effect == fault.Crash:
-		return []string{Claim} // that is the last request for the lost task
+		return Claim // that is the last request for the lost task
 	}
 	// The fault hits all requests for a while. Those of a task are its claim until it has begun, and its
 	// acknowledgment from then on. A replica that is out of reach may also pass for dead, and its task be requeued.
-	requests := []string{Ack, Claim, atUpkeep}
 	switch {
-	case s.Task != "" && !unbegun:
-		requests = []string{Ack, atUpkeep}
-	case unbegun || step == Idle:
-		requests = []string{Claim, atUpkeep}
+	case unbegun || s.Task == "" && step == Idle:
+		return Claim
+	case s.Kind == verdict.RanTwice:
+		return Requeue
 	}
-	if s.Kind == verdict.RanTwice {
-		requests = append(requests, Requeue)
-	}
-	return requests
+	return Ack
 }
 
 // stepOf returns the step in which the fault of r did the harm s. That is the step at which it was aimed,

@@ -347,13 +347,6 @@ func SameCall(ttl time.Duration) time.Duration { return ttl / 200 }
 // less than this time ago has not yet given up on it.
 func BeforeTimeout(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
 
-// ---- Grouping failures ----
-
-// MuchEarlier is used in comparing two probes that show two holders, by the time from the first grant
-// to the second. If that time is more than MuchEarlier shorter in one probe, the cause is taken to be
-// another bug. The margin is wide, because probes try the lock at different times.
-func MuchEarlier(ttl time.Duration) time.Duration { return ttl / 2 }
-
 // ---- Scheduling probes, and telling the user how long they take ----
 
 // Congestion is the rise in the server's latency at which fewer probes are run side by side. It is
