@@ -25,8 +25,8 @@ func TestTitlesSayWhatTheRequestsShow(t *testing.T) {
 			"A lost reply in the acquire gives two holders: an acquire succeeds although it has written nothing",
 		},
 		{
-			toy{renews: true, noDeadline: true, neverSignals: true, renewalRecreates: true}, "hold/1/delay-request/leaves",
-			"A renewal takes back a lock that another client has held, and gives no loss signal",
+			toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "hold/1/delay-request/leaves/pass",
+			"A renewal takes back a lock that another client has held, and leaves the lock stuck",
 		},
 	} {
 		t.Run(c.title, func(t *testing.T) {
