@@ -18,8 +18,8 @@
 //
 // To read the code, begin with [Check]. This package only applies the rules and builds the verdict.
 // In doing so, it tests whether a failure may be due to a stall, which is a time in which the host
-// did not run the test or the server answered nobody. The rules and their data are in the following
-// packages, each of which can be read on its own:
+// did not run the test or a reply of the server was overdue. The rules and their data are in the
+// following packages, each of which can be read on its own:
 //
 //	internal/index        validates a history, and arranges it as calls, grants and holds
 //	internal/timeline     adds the faults and stalls, and what they excuse

@@ -6,9 +6,9 @@
 // A [Timeline] has the facts of one history. A [Pass] adds the assumptions under which a [Rule] is
 // applied to those facts, and collects the symptoms that the rule reports. Begin with these three
 // types. Then fault.go describes the faults, expiry.go derives when they may have ended a lease,
-// stall.go says what a stall can explain, hindrance.go what else may slow a random run down,
-// overlap.go passes the holds to the linearizability checker Porcupine, and cite.go selects the events
-// that a report shows.
+// stall.go says what a stall can explain, unanswered.go what a missing reply can, hindrance.go what else
+// may slow a random run down, overlap.go passes the holds to the linearizability checker Porcupine,
+// and cite.go selects the events that a report shows.
 //
 // A probe is a short script of calls with up to two faults, and a random run is a long run with
 // random calls and faults. The subject of a probe may be an application: an unmodified executable,
