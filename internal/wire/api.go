@@ -315,40 +315,6 @@ func readObject(body []byte) (o object) {
 	return o
 }
 
-// The wire type is in the lowest bits of a field's tag.
-const typeBits, lenType = 3, 2
-
-// protoField returns the string or message at a path of field numbers, or nil. Kubernetes uses only the
-// wire types VARINT and LEN (protobuf.dev/programming-guides/encoding).
-func protoField(b reader, path ...uint64) []byte {
-	for len(path) > 0 {
-		tag := b.varint()
-		n := b.varint()
-		switch {
-		case tag == 0:
-			return nil
-		case tag == path[0]<<typeBits|lenType:
-			b, path = b.bytes(int(n)), path[1:]
-		case tag%(1<<typeBits) == lenType:
-			b.bytes(int(n))
-		}
-	}
-	return b
-}
-
-// protoNumber returns the integer in a field of a message, or 0.
-func protoNumber(b reader, field uint64) uint64 {
-	for tag := b.varint(); tag != 0; tag = b.varint() {
-		switch n := b.varint(); {
-		case tag == field<<typeBits:
-			return n
-		case tag%(1<<typeBits) == lenType:
-			b.bytes(int(n))
-		}
-	}
-	return 0
-}
-
 func (o object) holder() string {
 	if o.Spec.HolderIdentity == nil {
 		return ""
@@ -375,6 +341,7 @@ func (k kubernetes) request(r *http.Request, body []byte) Request {
 	if holder := o.Spec.HolderIdentity; holder != nil && *holder != "" { // a release states a duration too
 		q.Lease = time.Duration(o.Spec.LeaseDurationSeconds) * time.Second
 	}
+	q.rolledBack = query.Has("dryRun") // the server then only says what it would have done
 	if k.resource == "leases" && o.freesLease(verb) {
 		q.Deletes = &Deletion{Keys: []string{tidy(name, maxValue)}}
 	}

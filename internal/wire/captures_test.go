@@ -41,7 +41,7 @@ func capture(name string) conversation {
 func captures() (all []conversation) {
 	for _, name := range []string{
 		"consul-curl", "kubernetes-client-go", "mariadb-connector-j", "mariadb-connector-python", "mariadb-pymysql",
-		"mongodb-pymongo", "mysql-connector-j", "s3-boto3", "zookeeper-kazoo",
+		"mariadb-cursor", "mariadb-upload", "mongodb-pymongo", "mysql-connector-j", "s3-boto3", "zookeeper-kazoo",
 	} {
 		all = append(all, capture(name))
 	}
@@ -75,15 +75,43 @@ func TestMalformedMessageMakesConnectionOpaque(t *testing.T) {
 		{"zookeeper-kazoo", "exists /jobs", be32(-5)},
 		{"zookeeper-kazoo", "exists /jobs", be32(8) + be32(9) + be32(999)},
 		{"mariadb-pymysql", "RELEASE_LOCK", "\x01\x00\x00\x00\x7f"},
-		{"mariadb-pymysql", "RELEASE_LOCK", "\xff\xff\xff\x00\x03"},
 		{"mongodb-pymongo", "findAndModify", le32(16) + le32(7) + le32(0) + le32(2012)},
 		{"mongodb-pymongo", "findAndModify", opMsg("")},
 		{"kubernetes-client-go", "create", h2(http2Headers, http2EndHeaders, 9, "\xff\x7f")},
 	} {
 		s := newSession(append(upTo(c.capture, c.after, 1), up(c.message))...)
 		s.checkPassed(t)
-		if r := s.log.Get(s.log.Last()); !r.Opaque || r.Op != "write" {
+		if r := s.log.Get(s.log.Last()); !r.Opaque || r.Op != "write" || r.Unreadable == "" {
 			t.Errorf("%s: %q is logged as %+v", c.capture, c.message, r)
+		}
+	}
+}
+
+func TestOffersToCompressAreTakenOut(t *testing.T) {
+	greeting := capture("mariadb-cursor").turns[0]
+	var offered, passed mySQL
+	offered.readGreeting(reader(greeting.bytes)[myHeader:])
+	passed.readGreeting(newSession(greeting).out[false][myHeader:])
+	if offered.capabilities^passed.capabilities != myCompress {
+		t.Errorf("the capabilities %x of MariaDB have become %x", offered.capabilities, passed.capabilities)
+	}
+	hello := strings.Replace(opMsg("\x04compression\x00"+le32(5)+"\x00"), le32(7)+le32(0), le32(0)+le32(7), 1)
+	if got := newSession(up(opMsg("\x0ahello\x00")), down(hello)).out[false]; len(got) != len(hello) || strings.Contains(string(got), "compression") {
+		t.Errorf("a client of MongoDB gets %q", got)
+	}
+}
+
+func TestUnreadableRequestsSayWhy(t *testing.T) {
+	greeting := capture("mariadb-cursor").turns[0]
+	for why, turns := range map[string][]turn{
+		"TLS":              {up(be32(8), be32(pgSSLRequest)), down("S"), up(clientHello, record(23, 9), record(23, 9))},
+		"compressed":       {greeting, up(le32(40), le32(myProtocol41|myCompress), strings.Repeat("\x00", 36))},
+		"CLIENT REPLY":     {up(cmd("CLIENT", "REPLY", "OFF"))},
+		"unknown protocol": {up("\x01aa")},
+		"protocol resp":    {up(cmd("GET", "k")), down("what")},
+	} {
+		if log := newSession(turns...).log; !strings.Contains(log.Get(log.Last()).Unreadable, why) {
+			t.Errorf("%s: got %+v", why, log.Get(log.Last()))
 		}
 	}
 }

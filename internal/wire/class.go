@@ -86,8 +86,8 @@ var (
 			SCRIPT FUNCTION CONFIG ACL TIME ROLE DBSIZE READWRITE ASKING`,
 	})
 	sqlClasses = classesOf(map[fault.Class]string{
-		fault.Reads:  "SELECT WITH",
-		fault.Writes: strings.Join(writeVerbs, " ") + " CALL DO EXECUTE LOCK UNLOCK TRUNCATE",
+		fault.Reads:  "SELECT WITH COPY",
+		fault.Writes: strings.Join(writeVerbs, " ") + " CALL DO EXECUTE LOCK UNLOCK TRUNCATE LOAD",
 		fault.Waits:  "LISTEN",
 	})
 )
@@ -156,27 +156,22 @@ func (p plainHTTP) class(r *http.Request) fault.Class {
 }
 
 var (
-	sqlString = regexp.MustCompile(`'[^']*'`)
-	// sqlChange matches what makes a query a write: a lock that it takes or releases, or a change in one of its parts.
-	sqlChange = regexp.MustCompile(`(?i)\b(pg_\w*advisory_\w+|GET_LOCK|RELEASE_LOCK|RELEASE_ALL_LOCKS|nextval|setval) ?\(` +
-		`|\b(FOR (KEY )?SHARE|IN SHARE MODE|UPDATE|INSERT INTO|DELETE FROM|MERGE INTO)\b`)
+	// sqlLockFunction matches a call that takes or releases a lock, or changes a sequence.
+	sqlLockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_\w+|GET_LOCK|RELEASE_LOCK|RELEASE_ALL_LOCKS|nextval|setval) ?\(`)
 	// sqlSetup matches the queries with which a driver learns about the server, or changes a setting.
 	sqlSetup = regexp.MustCompile(`(?i)^SELECT (1$|@@|(pg_catalog\.)?(set_config|current_setting|version|current_schema|database) ?\()` +
 		`|\bFROM (pg_catalog\.)?(pg_type|information_schema)\b`)
 )
 
 // sqlClass returns the class of statements that are sent together. They are a write if one of them is.
-func sqlClass(executed []statement) fault.Class {
+func sqlClass(commands []sqlCommand) fault.Class {
 	all := noClass
-	for _, s := range executed {
-		for part := range strings.SplitSeq(sqlString.ReplaceAllString(plainSQL(s.sql), "''"), ";") {
-			part = strings.TrimLeft(part, " (")
-			switch class := sqlClasses.of(sqlVerb(strings.ToUpper(part))); {
-			case class == fault.Writes, class == fault.Reads && sqlChange.MatchString(part):
-				return fault.Writes
-			case class != noClass && !sqlSetup.MatchString(part):
-				all = class
-			}
+	for _, s := range commands {
+		switch class := sqlClasses.of(s.verb()); {
+		case class == fault.Writes, class == fault.Reads && (s.has(sqlLockFunction) || s.has(rowLock) || s.has(rowChange) || s.has(bulkLoad)):
+			return fault.Writes
+		case class != noClass && !s.has(sqlSetup):
+			all = class
 		}
 	}
 	return all

@@ -80,12 +80,14 @@ func TestClassOfSQL(t *testing.T) {
 		"SELECT pg_catalog.pg_advisory_unlock(1)":                                     fault.Writes,
 		"WITH l AS (DELETE FROM locks RETURNING *) SELECT * FROM l":                   fault.Writes,
 		"BEGIN; SELECT * FROM locks; /* c */ UPDATE locks SET n = 1":                  fault.Writes,
-		"LISTEN released": fault.Waits,
-		"BEGIN":           noClass,
-		"SET lock_timeout = 1; SELECT set_config('a', 'b', false)": noClass,
-		"CREATE TABLE locks (t timestamp ON UPDATE now())":         noClass,
+		"COPY locks (name) FROM STDIN":                                                fault.Writes,
+		"COPY (SELECT * FROM locks) TO STDOUT":                                        fault.Reads,
+		"LISTEN released":                                                             fault.Waits,
+		"BEGIN":                                                                       noClass,
+		"SET lock_timeout = 1; SELECT set_config('a', 'b', false)":                    noClass,
+		"CREATE TABLE locks (t timestamp ON UPDATE now())":                            noClass,
 	} {
-		if got := sqlRequest([]statement{{sql: sql}}).Class; got != want {
+		if got := sqlRequest([]statement{pgStatement(sql)}).Class; got != want {
 			t.Errorf("%s is in the class %q, want %q", sql, got, want)
 		}
 	}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,14 +12,18 @@ import (
 )
 
 const (
-	// maxMessage is the size of the largest message that is buffered. A larger one makes its
-	// connection opaque. The stores' own limits for a value are far lower.
-	maxMessage = 16 << 20
+	// maxMessage is the size of the largest message that is buffered. A larger one makes its connection
+	// opaque. No database accepts one.
+	maxMessage = 1 << 30
+	// maxHeld is how much is buffered of a series of messages, such as the rows of a result. The rest passes in parts.
+	// It is also the limit for a line, and for the head of a message.
+	maxHeld = 1 << 20
 	// maxPending bounds the memory for requests that are never answered.
 	maxPending = 1 << 14
 )
 
-// Frame is a part of a connection's stream. Forwarding all frames in order reproduces the stream.
+// Frame is a part of a connection's stream. Forwarding all frames in order reproduces the stream, except that
+// a server's offer to compress is taken out.
 type Frame struct {
 	Bytes []byte
 	// ID is the request that the frame is, or answers. It is 0 for other bytes, such as a server's
@@ -43,13 +48,18 @@ type Conn struct {
 	decoder  decoder // nil until the protocol is recognized
 	up, down stream
 	pending  []call // unanswered requests, oldest first
-	// substitute is what the server must get in place of the request that was rejected last. It makes
-	// the server's transaction fail as the client was told.
-	substitute []byte
-	// transaction has the writes of the open transaction.
-	transaction []ID
-	// writing reports that the open transaction of SQL has written or locked something, so that its end is a write.
-	writing bool
+	// substitute is for the request that was rejected last.
+	substitute  substitute
+	transaction transaction
+	// unreadable is as in Request.Unreadable. It is empty while the protocol is understood.
+	unreadable string
+}
+
+// A substitute is what the server must get in place of a rejected request. It makes the server's transaction fail
+// as the client was told.
+type substitute struct {
+	bytes  []byte
+	detail any // as in call
 }
 
 // stream is the state of one direction.
@@ -73,8 +83,8 @@ type call struct {
 // duplicate takes the place of the ID of a repeated request.
 const duplicate ID = -1
 
-// A decoder parses one protocol. Each method gets bytes that begin with a message, and has no effect if
-// that message is incomplete.
+// A decoder parses one protocol. Each method gets bytes that begin with a message. If that is incomplete, the
+// method is called again with more of it, and may go on where it has stopped.
 type decoder interface {
 	name() string
 	fromClient(c *Conn, b []byte) message
@@ -133,6 +143,9 @@ func (c *Conn) split(s *stream, b []byte, signatures []signature, decode func(de
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if b == nil {
+		if s == &c.down {
+			c.hangUp()
+		}
 		return s.take(nil, message{size: len(s.buffered)})
 	}
 	if len(b) == 0 {
@@ -144,6 +157,12 @@ func (c *Conn) split(s *stream, b []byte, signatures []signature, decode func(de
 		if c.decoder == nil {
 			// The peer may be waiting for these bytes, if the protocol is none of ours.
 			return s.pass(nil, len(s.buffered))
+		}
+		switch c.decoder.(type) {
+		case opaque:
+			c.unreadable = "is in an unknown protocol"
+		case *tls:
+			c.unreadable = encrypted
 		}
 	}
 	var frames []Frame
@@ -167,9 +186,23 @@ func (c *Conn) split(s *stream, b []byte, signatures []signature, decode func(de
 // fallBack gives up on the protocol at the bytes b. They may begin a TLS handshake, as in NATS.
 func (c *Conn) fallBack(b []byte) {
 	if _, was := c.decoder.(*tls); !was && match(tlsHello, b) > 0 {
-		c.decoder = newTLS()
+		c.giveUp(newTLS(), encrypted)
 	} else {
-		c.decoder = opaque{}
+		c.giveUp(opaque{}, "has a message of more than 1 GiB, or one that is unknown in the protocol "+c.decoder.name())
+	}
+}
+
+// The values of Request.Unreadable that several protocols share.
+const (
+	encrypted  = "is encrypted with TLS"
+	compressed = "is compressed"
+)
+
+// giveUp leaves the rest of the connection to a decoder that cannot read it. why is as in Request.Unreadable.
+func (c *Conn) giveUp(d decoder, why string) {
+	c.decoder, c.unreadable = d, cmp.Or(c.unreadable, why)
+	for _, p := range c.pending {
+		c.log.update(p.id, func(r *Request) { r.Unreadable = c.unreadable })
 	}
 }
 
@@ -203,7 +236,7 @@ func (s *stream) take(frames []Frame, m message) []Frame {
 func (c *Conn) Reject(id ID) (reply []byte, ok bool) { return c.reject(id, false) }
 
 // Conflict is like Reject, with the protocol's retriable error for contention. ok is false for a request
-// that cannot have it. It also works in an SQL transaction, if the server gets the result of Withdraw.
+// that cannot have it. It also works in a transaction of SQL or MongoDB, if the server gets the result of Withdraw.
 func (c *Conn) Conflict(id ID) (reply []byte, ok bool) { return c.reject(id, true) }
 
 // Retry is like Conflict, but prefers an error after which every client sends the request again: a call of a Redis
@@ -253,23 +286,23 @@ func (c *Conn) reject(id ID, conflict bool) (reply []byte, ok bool) {
 		return nil, false
 	}
 	c.answer(i, text)
-	if c.substitute != nil {
-		c.pending = slices.Insert(c.pending, i, call{id: duplicate})
+	if c.substitute.bytes != nil {
+		c.pending = slices.Insert(c.pending, i, call{id: duplicate, detail: c.substitute.detail})
 	}
 	return reply, true
 }
 
 // Withdraw returns what the server must get in place of the frame of a rejected request. That is
-// nothing, except in HTTP/2 and after a conflict in SQL.
+// nothing, except in HTTP/2 and after a conflict in a transaction.
 func (c *Conn) Withdraw(frame []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, ok := c.decoder.(*http2); ok {
+	if _, ok := c.decoder.(*http2Conn); ok {
 		return withdrawHTTP2(frame)
 	}
-	substitute := c.substitute
-	c.substitute = nil
-	return substitute
+	instead := c.substitute.bytes
+	c.substitute = substitute{}
+	return instead
 }
 
 // Separable reports whether request id awaits a reply, and is all in one frame and outside of any
@@ -339,7 +372,7 @@ func (c *Conn) tell(r Request) ID {
 	switch {
 	case r.Background:
 		r.Class = noClass
-	case c.writing && slices.Contains(endVerbs, r.Op):
+	case c.transaction.writing && slices.Contains(endVerbs, r.Op):
 		r.Class = fault.Writes
 	}
 	return c.log.Sent(r)
@@ -351,7 +384,8 @@ func (c *Conn) ask(r Request, detail any) ID {
 	id := c.tell(r)
 	if len(c.pending) >= maxPending {
 		// Forgetting one would shift all later replies.
-		c.decoder, c.pending = opaque{}, nil
+		c.giveUp(opaque{}, "has too many unanswered requests")
+		c.pending = nil
 	}
 	c.pending = append(c.pending, call{id: id, op: r.Op, detail: detail})
 	return id

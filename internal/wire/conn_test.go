@@ -42,11 +42,12 @@ func conversations() []conversation {
 // session is a Conn with everything that went in and came out.
 type session struct {
 	*Conn
-	in, out map[bool][]byte
+	in, out  map[bool][]byte
+	protocol string // the first that it followed
 }
 
 func newSession(turns ...turn) *session {
-	s := &session{NewLog(func() time.Duration { return 1 }, nil).NewConn(1, 2), map[bool][]byte{}, map[bool][]byte{}}
+	s := &session{NewLog(func() time.Duration { return 1 }, nil).NewConn(1, 2), map[bool][]byte{}, map[bool][]byte{}, ""}
 	for _, turn := range turns {
 		s.send(turn)
 	}
@@ -62,6 +63,9 @@ func (s *session) feed(client bool, b []byte) []Frame {
 	}
 	s.in[client] = append(s.in[client], b...)
 	frames := split(b)
+	if s.protocol == "" {
+		s.protocol = s.Protocol()
+	}
 	clear(b) // a Conn must not retain it
 	for _, f := range frames {
 		s.out[client] = append(s.out[client], f.Bytes...)
@@ -72,7 +76,9 @@ func (s *session) feed(client bool, b []byte) []Frame {
 func (s *session) checkPassed(t *testing.T) {
 	t.Helper()
 	for _, client := range []bool{true, false} {
-		if !bytes.Equal(s.in[client], s.out[client]) {
+		// An offer to compress is taken out by clearing a bit.
+		offers := !client && (s.protocol == "mysql" || s.protocol == "mongodb")
+		if !slices.EqualFunc(s.in[client], s.out[client], func(in, out byte) bool { return in == out || offers && in&^out&^0x24 == 0 && out&^in == 0 }) {
 			t.Fatalf("from client = %v: frames are\n%q, want\n%q", client, s.out[client], s.in[client])
 		}
 	}
@@ -199,8 +205,8 @@ func TestUnansweredInboxesAreForgotten(t *testing.T) {
 	}
 }
 
-func TestHugeMessageIsNotBuffered(t *testing.T) {
-	s := newSession(up("POST / HTTP/1.1\r\nX: "), up(strings.Repeat("x", maxMessage)))
+func TestEndlessHeadIsNotBuffered(t *testing.T) {
+	s := newSession(up("POST / HTTP/1.1\r\nX: "), up(strings.Repeat("x", maxHeld)))
 	s.checkPassed(t)
 }
 
@@ -216,6 +222,7 @@ func TestReject(t *testing.T) {
 		{"RESP", []turn{up(cmd("DEL", "k"))}, "error BUSY"},
 		{"RESP pipeline", []turn{up(cmd("GET", "k"), cmd("DEL", "k"))}, ""},
 		{"RESP MULTI", []turn{up(cmd("MULTI"))}, ""},
+		{"RESP WATCH", []turn{up(cmd("WATCH", "k"))}, ""},
 		{"RESP EXEC", []turn{up(cmd("MULTI")), down("+OK\r\n"), up(cmd("EXEC"))}, ""},
 		{"RESP after EXEC", []turn{up(cmd("MULTI"), cmd("EXEC")), down("+OK\r\n*0\r\n"), up(cmd("DEL", "k"))}, "error BUSY"},
 		{"partly passed", []turn{up("*"), up(cmd("DEL", "k")[1:])}, ""},
@@ -230,12 +237,11 @@ func TestReject(t *testing.T) {
 		{"NATS", append(natsLogin, up("PUB a in.1 0\r\n\r\nPUB a in.2 0\r\n\r\n")), "status 503 no responders"},
 		{"NATS without subscription", append(natsLogin, up("PUB a out.1 0\r\n\r\n")), ""},
 		{"NATS without the option", []turn{up("CONNECT {}\r\nSUB > 1\r\nPUB a in.1 0\r\n\r\n")}, ""},
-		{"ZooKeeper", upTo("zookeeper-kazoo", "create /leader", 1), "error OperationTimeout"},
-		{"ZooKeeper handshake", upTo("zookeeper-kazoo", "connect", 1), ""},
+		{"ZooKeeper", upTo("zookeeper-kazoo", "create /leader", 1), ""},
 		{"MySQL", upTo("mariadb-pymysql", "UPDATE", 1), lockWait},
 		{"MySQL rollback", upTo("mariadb-pymysql", "ROLLBACK", 1), ""},
 		{"MySQL execution with new types", upTo("mysql-connector-j", "GET_LOCK(jobs", 1), ""},
-		{"MySQL execution", upTo("mysql-connector-j", "GET_LOCK(held", 1), lockWait},
+		{"MySQL execution", upTo("mysql-connector-j", "GET_LOCK(held", 1), "error 1226 User has exceeded the 'max_queries_per_hour' resource"},
 		{"MongoDB", upTo("mongodb-pymongo", "findAndModify", 1), "error ExceededTimeLimit"},
 		{"MongoDB transaction", []turn{up(opMsg("\x0afind\x00\x08autocommit\x00\x00"))}, ""},
 		{"HTTP head that expects 100", upTo("s3-boto3", "If-None-Match", 1), ""},
@@ -264,19 +270,25 @@ func TestReject(t *testing.T) {
 
 func TestConflict(t *testing.T) {
 	const (
-		serialization = "error 40001 could not serialize access due to concurrent update"
+		update        = "error 40001 could not serialize access due to concurrent update"
+		serialization = "error 40001 could not serialize access due to read/write dependencies among transactions"
+		cycle         = "error 40P01 deadlock detected"
 		deadlock      = "error 1213 Deadlock found when trying to get lock; try restarting transaction"
 		s3            = "PUT /b/k HTTP/1.1\r\nX-Amz-Content-Sha256: x\r\n"
 	)
 	query := func(sql string) turn { return up(pg('Q', sql+"\x00")) }
-	// after returns a transaction that has the given status when its last statement is sent.
-	after := func(status string, statements ...string) []turn {
-		turns := afterLogin(query("BEGIN"))
+	// within returns a transaction that has the given status when its last statement is sent.
+	within := func(begin, status string, statements ...string) []turn {
+		turns := afterLogin(query(begin))
 		for _, sql := range statements {
 			turns = append(turns, down(pg('C', "OK\x00"), pg('Z', status)), query(sql))
 		}
 		return turns
 	}
+	after := func(status string, statements ...string) []turn {
+		return within("BEGIN ISOLATION LEVEL SERIALIZABLE", status, statements...)
+	}
+	const repeatable, option = "start transaction isolation level repeatable read", "options\x00-c default_transaction_isolation=serializable\x00\x00"
 	committed := append(after("T", "DELETE FROM t", "COMMIT"), down(pg('C', "COMMIT\x00"), pg('Z', "I")))
 	for _, c := range []struct {
 		name  string
@@ -286,8 +298,22 @@ func TestConflict(t *testing.T) {
 		part, instead string
 	}{
 		{"RESP", []turn{up(cmd("DEL", "k"))}, "error LOADING", "-LOADING ", ""},
-		{"PostgreSQL", afterLogin(query("DELETE FROM t")), serialization, pg('Z', "I"), ""},
-		{"PostgreSQL transaction", after("T", "DELETE FROM t"), serialization, pg('Z', "E"), "RAISE"},
+		{"RESP PUBLISH", []turn{up(cmd("PUBLISH", "c", "m"))}, "", "", ""},
+		{"PostgreSQL", afterLogin(query("DELETE FROM t")), cycle, pg('Z', "I"), ""},
+		{"PostgreSQL read", afterLogin(query("SELECT * FROM t")), "", "", ""},
+		{"PostgreSQL try", afterLogin(query("SELECT pg_try_advisory_lock(1)")), "", "", ""},
+		{"PostgreSQL skip", afterLogin(query("SELECT * FROM t FOR UPDATE SKIP LOCKED")), "", "", ""},
+		{"PostgreSQL read committed", within("BEGIN", "T", "SELECT * FROM t FOR UPDATE"), cycle, pg('Z', "E"), "RAISE"},
+		{"PostgreSQL read committed commit", within("BEGIN", "T", "DELETE FROM t", "COMMIT"), "", "", ""},
+		{"PostgreSQL begin and write", afterLogin(query("BEGIN; DELETE FROM t")), cycle, pg('Z', "E"), "BEGIN; DO"},
+		{"PostgreSQL repeatable read", within(repeatable, "T", "DELETE FROM t"), update, pg('Z', "E"), "RAISE"},
+		{"PostgreSQL repeatable read insert", within(repeatable, "T", "INSERT INTO t VALUES (1)"), cycle, pg('Z', "E"), "RAISE"},
+		{"PostgreSQL repeatable read commit", within(repeatable, "T", "DELETE FROM t", "COMMIT"), "", "", ""},
+		{"PostgreSQL level of the transaction", within("BEGIN", "T", "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "SELECT * FROM t"), serialization, "", "RAISE"},
+		{"PostgreSQL level of the session", within("SET default_transaction_isolation TO 'repeatable read'", "I", "DELETE FROM t"), update, "", ""},
+		{"PostgreSQL level of the login", []turn{up(be32(8+len(option)), be32(3<<16), option), down(pgReady), query("DELETE FROM t")}, update, "", ""},
+		{"PostgreSQL level that has ended", append(committed, query("DELETE FROM t")), cycle, "", ""},
+		{"PostgreSQL transaction", after("T", "DELETE FROM t"), update, pg('Z', "E"), "RAISE"},
 		{"PostgreSQL commit", after("T", "DELETE FROM t", "commit"), serialization, pg('Z', "I"), "ROLLBACK"},
 		{"PostgreSQL commit of a function", after("T", "SELECT finish(1)", "END"), serialization, pg('Z', "I"), "ROLLBACK"},
 		{"PostgreSQL commit of locked rows", after("T", "SELECT pg_advisory_lock(id) FROM t", "END"), serialization, pg('Z', "I"), "ROLLBACK"},
@@ -295,12 +321,12 @@ func TestConflict(t *testing.T) {
 		{"PostgreSQL commit of a lock", after("T", "SET LOCAL lock_timeout = 1", "select pg_try_advisory_lock_shared( $1)", "COMMIT"), "", "", ""},
 		{"PostgreSQL commit of a named lock", after("T", "SELECT 1", "select set_config('lock_timeout', '1', false)",
 			"SELECT pg_advisory_lock(hashtext($1)) AS locked", "COMMIT"), "", "", ""},
-		{"PostgreSQL commit of a computed lock", after("T", "SELECT pg_advisory_lock(next_id())", "END"), serialization, pg('Z', "I"), "ROLLBACK"},
 		{"PostgreSQL commit of nothing", append(committed, query("BEGIN"), down(pg('C', "BEGIN\x00"), pg('Z', "T")), query("COMMIT")), "", "", ""},
 		{"PostgreSQL begin", afterLogin(query("BEGIN")), "", "", ""},
 		{"PostgreSQL rollback", after("T", "ROLLBACK"), "", "", ""},
 		{"PostgreSQL failed transaction", after("E", "DELETE FROM t", "COMMIT"), "", "", ""},
 		{"MySQL", upTo("mariadb-pymysql", "UPDATE", 1), deadlock, "#40001", "ROLLBACK"},
+		{"MySQL read", upTo("mariadb-pymysql", "SELECT *", 1), "", "", ""},
 		{"MySQL named lock", upTo("mysql-connector-j", "GET_LOCK(held", 1), "", "", ""},
 		{"DynamoDB", []turn{up(dynamoRequest("PutItem", "{}"))}, "error TransactionConflictException", " 400 ", ""},
 		{"DynamoDB read", []turn{up(dynamoRequest("GetItem", "{}"))}, "", "", ""},
@@ -308,7 +334,8 @@ func TestConflict(t *testing.T) {
 		{"HTTP", []turn{up(httpRequest("GET /", ""))}, "429 Too Many Requests", "Retry-After: 1", ""},
 		{"S3", []turn{up(s3, "\r\n")}, "error SlowDown", " 503 ", ""},
 		{"S3 condition", []turn{up(s3, "If-None-Match: *\r\n\r\n")}, "error ConditionalRequestConflict", " 409 ", ""},
-		{"MongoDB", upTo("mongodb-pymongo", "findAndModify", 1), "error WriteConflict", "code\x00\x70", ""},
+		{"MongoDB", upTo("mongodb-pymongo", "findAndModify", 1), "", "", ""},
+		{"MongoDB transaction", []turn{up(opMsg("\x0aupdate\x00\x08autocommit\x00\x00"))}, "error WriteConflict", "TransientTransactionError", "abortTransaction"},
 		{"MongoDB read", []turn{up(opMsg("\x0afind\x00"))}, "", "", ""},
 		{"ZooKeeper", upTo("zookeeper-kazoo", "create /leader", 1), "", "", ""},
 		{"NATS", []turn{up(`CONNECT {"no_responders":true}`, "\r\nSUB > 1\r\nPUB a in.1 0\r\n\r\n")}, "", "", ""},
@@ -362,9 +389,9 @@ func TestConflictInHTTP2(t *testing.T) {
 
 func TestRejectInGRPC(t *testing.T) {
 	const text = "error etcdserver: too many requests"
-	opened := []turn{down(h2(4, 0, 0, "")), up(http2Preface, h2(http2Headers, http2EndHeaders, 1, "\x83"+literalField(":path", "/etcdserverpb.Watch/Watch")))}
-	message := up(h2(http2Data, 0, 1, "1234567"))
-	answer := down(h2(http2Headers, http2EndHeaders, 1, "\x88"), h2(http2Data, 0, 1, "12345"))
+	opened := []turn{down(h2(4, 0, 0, "")), up(http2Preface, h2(http2Headers, http2EndHeaders, 1, "\x83"+literalField(":path", "/etcdserverpb.Lock/Lock")))}
+	message := up(h2(http2Data, 0, 1, grpcFramed("12")))
+	answer := down(h2(http2Headers, http2EndHeaders, 1, "\x88"), h2(http2Data, 0, 1, grpcFramed("")))
 	head := literalField(":status", "200") + literalField("content-type", "application/grpc")
 	ending := func(head string) string {
 		fields := head + literalField("grpc-status", "8") + literalField("grpc-message", "etcdserver: too many requests")
@@ -393,10 +420,22 @@ func TestRejectInGRPC(t *testing.T) {
 			if got := s.log.Get(c.id); got.Reply != text || got.Outcome() != Refused || len(s.pending) > 0 {
 				t.Errorf("logged %+v, and %d requests await a reply", got, len(s.pending))
 			}
-			if got, want := string(s.Withdraw([]byte(message.bytes))), h2(http2Reset, 0, 1, http2Cancel); got != want {
+			if got, want := string(s.Withdraw([]byte(message.bytes))), h2(http2Reset, 0, 1, be32(8)); got != want {
 				t.Errorf("the server gets %q, want %q", got, want)
 			}
 		})
+	}
+}
+
+func TestErrorsOfEtcd(t *testing.T) {
+	for method, want := range map[string]string{
+		"KV/Put": "error etcdserver: too many requests", "Lease/LeaseGrant": "error etcdserver: too many requests",
+		"KV/Range": "error etcdserver: request timed out", "Lease/LeaseKeepAlive": "error etcdserver: request timed out", "Watch/Watch": "",
+	} {
+		s := newSession(down(h2(4, 0, 0, "")), callEtcd(method, "", "")[0])
+		if _, ok := s.Reject(1); s.log.Get(1).Reply != want || ok != (want != "") {
+			t.Errorf("%s gets %q, want %q", method, s.log.Get(1).Reply, want)
+		}
 	}
 }
 

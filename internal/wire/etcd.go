@@ -1,13 +1,62 @@
 package wire
 
 import (
+	"encoding/binary"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/fault"
 )
 
 // grpcPrefix is the size of the flag and the length that precede a message of gRPC.
 const grpcPrefix = 5
+
+// grpcPartial collects the frames of a message of gRPC.
+type grpcPartial struct {
+	data []byte
+	next int // where the first message begins that is not yet whole
+}
+
+// add reports whether the data of a frame completes the message, and any others that it begins.
+func (p *grpcPartial) add(data []byte) bool {
+	p.data = append(p.data, data...)
+	for len(p.data)-p.next >= grpcPrefix {
+		size := int64(binary.BigEndian.Uint32(p.data[p.next+1:]))
+		if size > int64(len(p.data)-p.next-grpcPrefix) {
+			break
+		}
+		p.next += grpcPrefix + int(size)
+	}
+	return len(data) > 0 && p.next == len(p.data)
+}
+
+// take returns what has been collected, and begins anew.
+func (p *grpcPartial) take() (data []byte) {
+	data, *p = p.data, grpcPartial{}
+	return data
+}
+
+// etcdError returns the status code and the message of an error that a request can get from a server in trouble, or "".
+//
+// etcd says "too many requests" only if its log is too far ahead of its state, and only to what would add to that log.
+// A read or a renewal waits for the leader instead, and times out. A watch waits for ever, unless it asks not to.
+func etcdError(method string, class fault.Class, needsLeader bool) (code, description string) {
+	const resourceExhausted, unavailable = "8", "14"
+	switch service, _, _ := strings.Cut(method, "/"); {
+	case !slices.Contains([]string{"KV", "Lease", "Watch", "Lock", "Election"}, service):
+		return resourceExhausted, "too many requests"
+	case method == "Lease/LeaseGrant", class == fault.Writes && method != "Lease/LeaseKeepAlive":
+		return resourceExhausted, "etcdserver: too many requests"
+	case class != fault.Waits:
+		return unavailable, "etcdserver: request timed out"
+	case needsLeader:
+		return unavailable, "etcdserver: no leader"
+	}
+	return "", ""
+}
 
 // The numbers of the fields in etcd's rpc.proto.
 const (
@@ -62,10 +111,11 @@ func etcdHolds(method string, message []byte) (takes, releases Hold) {
 	return takes, Hold{Name: string(protoField(deletion, etcdKey))}
 }
 
-// grpcReply describes a response by its size, and says if etcd did not do what it was asked to.
+// grpcReply describes a response by its size, and says if etcd did not do what it was asked to. A compressed
+// response is not read.
 func grpcReply(method string, message []byte) string {
 	refusal := map[string]string{"KV/Txn": ", condition failed", "KV/DeleteRange": ", none deleted"}[method]
-	if refusal == "" || len(message) <= grpcPrefix || protoNumber(message[grpcPrefix:], etcdDone) != 0 {
+	if refusal == "" || len(message) <= grpcPrefix || message[0] != 0 || protoNumber(message[grpcPrefix:], etcdDone) != 0 {
 		return size(len(message))
 	}
 	return size(len(message)) + refusal

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 const etcdOpRange = 1
@@ -72,23 +74,24 @@ func etcdCondition(c []byte) string {
 	if r >= uint64(len(relations)) || t >= uint64(len(targets)) {
 		return "?"
 	}
-	operand := strconv.FormatUint(protoNumber(c, firstOperand+t), 10)
+	field := firstOperand + protowire.Number(t)
+	operand := strconv.FormatUint(protoNumber(c, field), 10)
 	switch targets[t] {
 	case "value":
-		operand = value(string(protoField(c, firstOperand+t)), maxValue)
+		operand = value(string(protoField(c, field)), maxValue)
 	case "lease":
-		operand = cmp.Or(etcdLeaseID(c, firstOperand+t), "0")
+		operand = cmp.Or(etcdLeaseID(c, field), "0")
 	}
 	return fmt.Sprintf("%s(%s) %s %s", targets[t], value(string(protoField(c, key)), maxValue), relations[r], operand)
 }
 
 // etcdBranch describes the operations, or their results, in a field of a transaction.
-func etcdBranch(m []byte, field uint64, describe func(method string, m []byte) string) string {
+func etcdBranch(m []byte, field protowire.Number, describe func(method string, m []byte) string) string {
 	var parts []string
 	for _, op := range protoFields(m, field) {
 		text := "a nested transaction"
 		for number, method := range etcdOps {
-			if inner := protoField(op, uint64(number)); method != "" && inner != nil {
+			if inner := protoField(op, protowire.Number(number)); method != "" && inner != nil {
 				text = describe(method, inner)
 			}
 		}
@@ -109,7 +112,7 @@ func etcdOp(method string, m []byte) string {
 }
 
 // etcdPair describes the key of a message, and the value in a field unless that is empty.
-func etcdPair(m []byte, field uint64) string {
+func etcdPair(m []byte, field protowire.Number) string {
 	key := value(string(protoField(m, etcdKey)), maxValue)
 	if v := protoField(m, field); len(v) > 0 {
 		return key + "=" + value(string(v), maxValue)
@@ -131,7 +134,7 @@ func etcdKeys(m []byte) string {
 }
 
 // etcdLeaseID returns the ID in a field as etcd puts it into the keys of its locks, or "" if there is none.
-func etcdLeaseID(m []byte, field uint64) string {
+func etcdLeaseID(m []byte, field protowire.Number) string {
 	if id := protoNumber(m, field); id != 0 {
 		return strconv.FormatUint(id, 16)
 	}
@@ -179,18 +182,4 @@ func etcdResult(method string, m []byte) string {
 		return "OK"
 	}
 	return ""
-}
-
-// protoFields returns the first messages in a repeated field.
-func protoFields(b reader, field uint64) (all [][]byte) {
-	for tag := b.varint(); tag != 0 && len(all) < maxItems; tag = b.varint() {
-		n := b.varint()
-		if tag%(1<<typeBits) != lenType {
-			continue
-		}
-		if m := b.bytes(int(n)); tag>>typeBits == field {
-			all = append(all, m)
-		}
-	}
-	return all
 }

@@ -10,19 +10,18 @@ import (
 // proto returns a field of a protobuf message that consists of the parts.
 func proto(field int, parts ...string) string {
 	body := strings.Join(parts, "")
-	return string(binary.AppendUvarint([]byte{byte(field<<typeBits | lenType)}, uint64(len(body)))) + body
+	return string(binary.AppendUvarint([]byte{byte(field<<3 | 2)}, uint64(len(body)))) + body
 }
 
 func protoInt(field, n int) string {
-	return string(binary.AppendUvarint([]byte{byte(field << typeBits)}, uint64(n)))
+	return string(binary.AppendUvarint([]byte{byte(field << 3)}, uint64(n)))
 }
 
 // callEtcd returns the turns of a call of gRPC.
 func callEtcd(method, request, response string) []turn {
-	framed := func(message string) string { return "\x00" + be32(len(message)) + message }
 	return []turn{
-		up(http2Preface, h2(http2Headers, http2EndHeaders, 1, "\x83"+literalField(":path", "/etcdserverpb."+method)), h2(http2Data, 0, 1, framed(request))),
-		down(h2(http2Headers, http2EndHeaders, 1, "\x88"), h2(http2Data, 0, 1, framed(response))),
+		up(http2Preface, h2(http2Headers, http2EndHeaders, 1, "\x83"+literalField(":path", "/etcdserverpb."+method)), h2(http2Data, 0, 1, grpcFramed(request))),
+		down(h2(http2Headers, http2EndHeaders, 1, "\x88"), h2(http2Data, 0, 1, grpcFramed(response))),
 	}
 }
 

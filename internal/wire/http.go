@@ -20,6 +20,9 @@ const maxDescribed = 64 << 10
 type http1 struct {
 	body   *streamedBody
 	unsent int64 // how much of the body of a logged request is still to come
+	// refused reports that the server has answered that request already, so that the client may leave its body out.
+	refused bool
+	chunks  chunkedBody // of the current request
 }
 
 // streamedBody is the body of the current response.
@@ -50,7 +53,7 @@ func (*http1) name() string { return "http/1.1" }
 
 func newHTTP() decoder { return &http1{} }
 
-// headSize returns the size of the lines up to the first empty one, or incomplete.
+// headSize returns the size of the lines up to the first empty one, or incomplete or invalid.
 func headSize(b []byte) int {
 	at := 0
 	for l := range bytes.Lines(b) {
@@ -58,6 +61,9 @@ func headSize(b []byte) int {
 		if string(l) == "\r\n" || string(l) == "\n" {
 			return at
 		}
+	}
+	if at > maxHeld {
+		return invalid
 	}
 	return incomplete
 }
@@ -82,31 +88,45 @@ func readChunk(b []byte) (data []byte, size int) {
 	return rest[:n], len(head) + 1 + int(n) + len("\r\n")
 }
 
-// readBody returns the body that follows a head of the given size, and the size of both. A negative
-// length stands for chunks.
+// readBody returns the body of a given length that follows a head of a given size, and the size of both.
 func readBody(b []byte, head int, length int64) (body []byte, size int) {
 	switch {
 	case length > maxMessage:
 		return nil, invalid
 	case length > int64(len(b)-head):
 		return nil, incomplete
-	case length >= 0:
-		return b[head : head+int(length)], head + int(length)
 	}
-	for size = head; ; {
-		data, n := readChunk(b[size:])
+	return b[head : head+int(length)], head + int(length)
+}
+
+// chunkedBody is what has arrived of a body in chunks, so that a long one is not parsed again at each read.
+type chunkedBody struct {
+	data []byte
+	size int
+}
+
+// read is like readBody.
+func (c *chunkedBody) read(b []byte, head int) (body []byte, size int) {
+	for {
+		data, n := readChunk(b[head+c.size:])
 		if n <= 0 {
 			return nil, n
 		}
-		size += n
+		c.data, c.size = append(c.data, data...), c.size+n
 		if data == nil {
+			body, size, *c = c.data, head+c.size, chunkedBody{}
 			return body, size
 		}
-		body = append(body, data...)
 	}
 }
 
 func (d *http1) fromClient(c *Conn, b []byte) message {
+	if d.refused {
+		if _, isRequest := recognize(clientSignatures, b).(*http1); isRequest {
+			d.unsent = 0
+		}
+		d.refused = false
+	}
 	if n := min(d.unsent, int64(len(b))); n > 0 {
 		d.unsent -= n
 		return message{size: int(n)}
@@ -115,8 +135,8 @@ func (d *http1) fromClient(c *Conn, b []byte) message {
 		return message{size: invalid}
 	}
 	head := headSize(b)
-	if head == incomplete {
-		return message{}
+	if head <= 0 {
+		return message{size: head}
 	}
 	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(b[:head])))
 	if err != nil || r.ProtoMajor != 1 || r.Method == http.MethodConnect {
@@ -129,7 +149,13 @@ func (d *http1) fromClient(c *Conn, b []byte) message {
 		c.commit(id)
 		return message{size: head, id: id}
 	}
-	body, size := readBody(b, head, r.ContentLength)
+	var body []byte
+	var size int
+	if r.ContentLength < 0 {
+		body, size = d.chunks.read(b, head)
+	} else {
+		body, size = readBody(b, head, r.ContentLength)
+	}
 	if size == incomplete && r.ContentLength < 0 {
 		return message{early: len(b)} // the client may wait for a response before it sends the next chunk
 	}
@@ -147,8 +173,8 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 	switch {
 	case match("HTTP/1.", b) == invalid:
 		return message{size: invalid}
-	case head == incomplete:
-		return message{}
+	case head <= 0:
+		return message{size: head}
 	}
 	// A server may speak unasked, as with 408 Request Timeout.
 	id, call := ID(0), httpCall{api: plainHTTP{}}
@@ -166,10 +192,11 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 	m := message{size: head}
 	switch {
 	case r.StatusCode == http.StatusSwitchingProtocols:
-		c.decoder = opaque{}
+		defer c.giveUp(opaque{}, "has switched from HTTP to another protocol") // once this reply is logged
 	case r.StatusCode < http.StatusOK:
 		return m
 	case id == 0 && c.up.passed > 0: // the body of this request may never be sent
+		c.giveUp(opaque{}, "streams a request and its response at once")
 		return message{size: invalid}
 	case hasBody && r.ContentLength < 0:
 		d.body = &streamedBody{id: id, call: call, status: r.StatusCode, header: r.Header}
@@ -183,9 +210,7 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 	if id != 0 {
 		m.id = c.answer(0, call.api.reply(r.StatusCode, r.Header, body))
 	}
-	if d.unsent > 0 && len(c.pending) == 0 { // the client may send the body or not
-		c.decoder = opaque{}
-	}
+	d.refused = d.unsent > 0 && len(c.pending) == 0
 	return m
 }
 

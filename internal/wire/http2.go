@@ -1,7 +1,8 @@
 package wire
 
 import (
-	"encoding/binary"
+	"bytes"
+	"errors"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -9,38 +10,26 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/lockproof/lockproof/fault"
 )
 
 // The framing of HTTP/2 (RFC 9113, section 6).
 const (
-	http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	http2Header  = 9
-
-	http2Data         = 0
-	http2Headers      = 1
-	http2Reset        = 3
-	http2WindowUpdate = 8
-	http2Continuation = 9
-
-	http2EndStream  = 0x1
-	http2EndHeaders = 0x4
-	http2Padded     = 0x8
-	http2Priority   = 0x20
-
-	http2PrioritySize = 5
-	http2NoError      = "\x00\x00\x00\x00" // an error code
-	http2Cancel       = "\x00\x00\x00\x08" // another
-	http2MaxPayload   = 1 << 14            // that every peer accepts
-	http2TableSize    = 4096               // of HPACK, at first
+	http2Preface    = http2.ClientPreface
+	http2Header     = 9
+	http2MaxPayload = 1 << 14 // that every peer accepts
+	http2TableSize  = 4096    // of HPACK, at first
 )
 
-// http2 decodes HTTP/2. A request is the frame that completes it, and its reply is the head of the
+// http2Conn decodes HTTP/2. A request is the frame that completes it, and its reply is the head of the
 // response, which the body continues.
 //
-// In gRPC each DATA frame of the client is a request, and the reply is the server's next one on that
-// stream. Its messages are shown only in a gloss, and only if they are etcd's.
-type http2 struct {
+// In gRPC each message of the client is a request, and the reply is the server's next one on that
+// stream. Of a long message, that is the last frame. Its messages are shown only in a gloss, and only if they are etcd's.
+type http2Conn struct {
 	started, answered bool // the client and the server have sent their prefaces
 	up, down          *hpack.Decoder
 	streams           map[uint32]*http2Stream
@@ -49,84 +38,84 @@ type http2 struct {
 // http2Stream is an open stream, and the detail of its calls.
 type http2Stream struct {
 	number uint32
-	headed bool   // the server has sent the head of its response
-	method string // of gRPC; if it is set, the fields below are not used
+	headed bool // the server has sent the head of its response
 
+	// These are for gRPC, if method is set.
+	method      string
+	needsLeader bool // the client wants an error while etcd has no leader
+	up, down    grpcPartial
+
+	// These are for other requests.
 	request  *http.Request // nil once it is logged
 	body     []byte
 	response streamedBody
 }
 
-func (*http2) name() string { return "h2" }
+func (*http2Conn) name() string { return "h2" }
 
 func newHTTP2() decoder {
-	d := &http2{streams: map[uint32]*http2Stream{}}
+	d := &http2Conn{streams: map[uint32]*http2Stream{}}
 	d.up, d.down = hpack.NewDecoder(http2TableSize, nil), hpack.NewDecoder(http2TableSize, nil)
 	// The peers enforce their own limits.
-	d.up.SetAllowedMaxDynamicTableSize(maxMessage)
-	d.down.SetAllowedMaxDynamicTableSize(maxMessage)
+	d.up.SetAllowedMaxDynamicTableSize(maxHeld)
+	d.down.SetAllowedMaxDynamicTableSize(maxHeld)
 	return d
 }
 
+// http2Frame is a frame, or HEADERS together with their CONTINUATION frames.
 type http2Frame struct {
-	kind, flags byte
-	stream      uint32
-	payload     []byte // without padding and priority
+	http2.FrameHeader
+	payload    []byte // the data or the block of fields
+	endsStream bool
 }
 
-// readHTTP2 returns the frame at the beginning of b and its size, or incomplete or invalid. It joins
-// HEADERS with their CONTINUATION frames.
+// readHTTP2 returns the frame at the beginning of b and its size, or incomplete or invalid.
 func readHTTP2(b []byte) (f http2Frame, size int) {
+	unread := bytes.NewReader(b)
+	framer := http2.NewFramer(nil, unread)
 	for more := true; more; {
-		rest := reader(b[size:])
-		if len(rest) < http2Header {
+		if unread.Len() < http2Header {
 			return f, incomplete
 		}
-		n := int(binary.BigEndian.Uint32(rest) >> 8)
-		if len(rest) < http2Header+n {
-			return f, incomplete
-		}
-		next := http2Frame{rest[3], rest[4], binary.BigEndian.Uint32(rest[5:]), rest[http2Header:][:n:n]}
+		header, err := framer.ReadFrameHeader()
 		switch {
-		case size == 0:
-			f = next.unpadded()
-		case next.kind == http2Continuation:
-			f.payload = append(slices.Clip(f.payload), next.payload...)
-		default:
+		case err != nil:
+			return f, invalid
+		case unread.Len() < int(header.Length):
+			return f, incomplete
+		}
+		frame, err := framer.ReadFrameForHeader(header)
+		if _, ofStream := errors.AsType[http2.StreamError](err); err != nil && (!ofStream || header.Type == http2.FrameHeaders) {
 			return f, invalid
 		}
-		size += http2Header + n
-		more = f.kind == http2Headers && next.flags&http2EndHeaders == 0
+		switch frame := frame.(type) {
+		case *http2.HeadersFrame:
+			f, more = http2Frame{header, bytes.Clone(frame.HeaderBlockFragment()), frame.StreamEnded()}, !frame.HeadersEnded()
+		case *http2.ContinuationFrame:
+			f.payload, more = append(f.payload, frame.HeaderBlockFragment()...), !frame.HeadersEnded()
+		case *http2.DataFrame:
+			f, more = http2Frame{header, frame.Data(), frame.StreamEnded()}, false
+		default:
+			f, more = http2Frame{FrameHeader: header, endsStream: header.Type == http2.FrameRSTStream}, false
+		}
 	}
-	return f, size
+	return f, len(b) - unread.Len()
 }
 
-func (f http2Frame) unpadded() http2Frame {
-	b := reader(f.payload)
-	if f.kind <= http2Headers && f.flags&http2Padded != 0 {
-		padding := int(b.little(1))
-		b = b.bytes(len(b) - padding)
-	}
-	if f.kind == http2Headers && f.flags&http2Priority != 0 {
-		b.bytes(http2PrioritySize)
-	}
-	f.payload = b
-	return f
+// writeHTTP2 returns the frames that write makes. They are valid and go to memory, so that no write fails.
+func writeHTTP2(write func(*http2.Framer) error) []byte {
+	var b bytes.Buffer
+	_ = write(http2.NewFramer(&b, nil))
+	return b.Bytes()
 }
 
-func (f http2Frame) bytes() []byte {
-	b := binary.BigEndian.AppendUint32(nil, uint32(len(f.payload))<<8|uint32(f.kind))
-	b = binary.BigEndian.AppendUint32(append(b, f.flags), f.stream)
-	return append(b, f.payload...)
-}
-
-func (f http2Frame) endsStream() bool {
-	return f.kind == http2Reset || f.kind <= http2Headers && f.flags&http2EndStream != 0
+func writeHeaders(w *http2.Framer, stream uint32, fields string, endStream bool) error {
+	return w.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: []byte(fields), EndStream: endStream, EndHeaders: true})
 }
 
 // header decodes the fields of a frame, if it has any. Every block changes the state of the decoder.
 func (f http2Frame) header(d *hpack.Decoder) (h http.Header, ok bool) {
-	if f.kind != http2Headers {
+	if f.Type != http2.FrameHeaders {
 		return nil, true
 	}
 	fields, err := d.DecodeFull(f.payload)
@@ -141,7 +130,7 @@ var grpcPath = regexp.MustCompile(`^/(?:\w+\.)+(\w+/\w+)$`)
 
 func newHTTP2Stream(number uint32, h http.Header) *http2Stream {
 	if method := grpcPath.FindStringSubmatch(h.Get(":path")); method != nil {
-		return &http2Stream{number: number, method: method[1]}
+		return &http2Stream{number: number, method: method[1], needsLeader: h.Get("hasleader") == "true"}
 	}
 	target, err := url.ParseRequestURI(h.Get(":path"))
 	if err != nil {
@@ -152,7 +141,7 @@ func newHTTP2Stream(number uint32, h http.Header) *http2Stream {
 	return &http2Stream{number: number, request: r}
 }
 
-func (d *http2) fromClient(c *Conn, b []byte) message {
+func (d *http2Conn) fromClient(c *Conn, b []byte) message {
 	if !d.started {
 		n := match(http2Preface, b)
 		d.started = n > 0
@@ -167,24 +156,25 @@ func (d *http2) fromClient(c *Conn, b []byte) message {
 		return message{size: invalid}
 	}
 	if h.Get(":method") != "" {
-		d.streams[f.stream] = newHTTP2Stream(f.stream, h)
+		d.streams[f.StreamID] = newHTTP2Stream(f.StreamID, h)
 	}
 	m := message{size: n}
-	switch s := d.streams[f.stream]; {
+	switch s := d.streams[f.StreamID]; {
 	case s == nil:
-	case f.kind == http2Reset && s.oldest(c) < 0: // otherwise the reply may be on its way
-		delete(d.streams, f.stream)
-	case s.method != "" && f.kind == http2Data && len(f.payload) > 0:
+	case f.Type == http2.FrameRSTStream && s.oldest(c) < 0: // otherwise the reply may be on its way
+		delete(d.streams, f.StreamID)
+	case s.method != "" && f.Type == http2.FrameData && s.up.add(f.payload):
+		whole := s.up.take()
 		isSetup := strings.HasSuffix(s.method, "/Authenticate") || strings.HasPrefix(s.method, "Health/")
-		text := s.method + " (" + size(len(f.payload)) + ")"
-		r := Request{Op: s.method, Text: text, Background: isSetup, Lease: etcdLease(s.method, f.payload), refusal: grpcRefusal}
-		r.Takes, r.Releases = etcdHolds(s.method, f.payload)
-		r.Gloss, r.Class = etcdGloss(s.method, f.payload), etcdClass(s.method, f.payload)
+		text := s.method + " (" + size(len(whole)) + ")"
+		r := Request{Op: s.method, Text: text, Background: isSetup, Lease: etcdLease(s.method, whole), refusal: grpcRefusal}
+		r.Takes, r.Releases = etcdHolds(s.method, whole)
+		r.Gloss, r.Class = etcdGloss(s.method, whole), etcdClass(s.method, whole)
 		m.id = c.ask(r, s)
-	case s.request != nil && f.kind <= http2Headers:
+	case s.request != nil && (f.Type == http2.FrameData || f.Type == http2.FrameHeaders):
 		m.id = s.continueRequest(c, f)
 	}
-	if i := c.index(m.id); i >= 0 && f.kind == http2Data {
+	if i := c.index(m.id); i >= 0 && f.Type == http2.FrameData {
 		c.pending[i].charged = n - http2Header
 	}
 	return m
@@ -194,17 +184,17 @@ func (d *http2) fromClient(c *Conn, b []byte) message {
 // once it has as many bytes as were announced.
 func (s *http2Stream) continueRequest(c *Conn, f http2Frame) ID {
 	r := s.request
-	if f.kind == http2Data && len(s.body) < maxMessage {
+	if f.Type == http2.FrameData && len(s.body) < maxHeld {
 		s.body = append(s.body, f.payload...)
 	}
-	if !f.endsStream() && (r.ContentLength <= 0 || int64(len(s.body)) < r.ContentLength) {
+	if !f.endsStream && (r.ContentLength <= 0 || int64(len(s.body)) < r.ContentLength) {
 		return 0
 	}
 	api := apiOf(r)
 	s.response = streamedBody{call: httpCall{r.Method, api}}
 	id := c.ask(api.request(r, s.body), s)
 	s.request, s.body, s.response.id = nil, nil, id
-	if f.kind == http2Headers && len(f.payload)+len(http2Malformed) > http2MaxPayload {
+	if f.Type == http2.FrameHeaders && len(f.payload)+len(http2Malformed) > http2MaxPayload {
 		c.commit(id)
 	}
 	return id
@@ -215,7 +205,7 @@ func (s *http2Stream) oldest(c *Conn) int {
 	return slices.IndexFunc(c.pending, func(p call) bool { return p.detail == s })
 }
 
-func (d *http2) fromServer(c *Conn, b []byte) message {
+func (d *http2Conn) fromServer(c *Conn, b []byte) message {
 	f, n := readHTTP2(b)
 	if n <= 0 {
 		return message{size: n}
@@ -225,35 +215,37 @@ func (d *http2) fromServer(c *Conn, b []byte) message {
 	if !ok {
 		return message{size: invalid}
 	}
-	m, s := message{size: n}, d.streams[f.stream]
+	m, s := message{size: n}, d.streams[f.StreamID]
 	if s == nil {
 		return m
 	}
 	status, _ := strconv.Atoi(h.Get(":status"))
 	s.headed = s.headed || status >= http.StatusOK
 	switch i := s.oldest(c); {
-	case s.response.status != 0 && f.kind == http2Data:
+	case s.response.status != 0 && f.Type == http2.FrameData:
 		s.response.add(f.payload)
 		m.continues = s.response.id
+	case s.method != "" && f.Type == http2.FrameData && s.down.add(f.payload):
+		if whole := s.down.take(); i >= 0 {
+			m.id = c.answer(i, grpcReply(s.method, whole))
+			c.glossReply(m.id, etcdReplyGloss(s.method, whole))
+		}
 	case i < 0:
 	case s.method == "" && status >= http.StatusOK:
 		s.response.status, s.response.header = status, h
 		m.id = c.answer(i, s.response.describe())
-	case f.kind == http2Data:
-		m.id = c.answer(i, grpcReply(s.method, f.payload))
-		c.glossReply(m.id, etcdReplyGloss(s.method, f.payload))
-	case f.endsStream():
+	case f.endsStream:
 		m.id = c.answer(i, "no message")
 		c.glossReply(m.id, labeled("error ", tidy(h.Get("grpc-message"), maxPart)))
 	}
-	if f.endsStream() {
+	if f.endsStream {
 		d.close(c, s)
 	}
 	return m
 }
 
 // close forgets a stream, and describes its response again, now with the body.
-func (d *http2) close(c *Conn, s *http2Stream) {
+func (d *http2Conn) close(c *Conn, s *http2Stream) {
 	if s.response.status != 0 {
 		c.log.Replied(s.response.id, s.response.describe())
 	}
@@ -261,26 +253,29 @@ func (d *http2) close(c *Conn, s *http2Stream) {
 	delete(d.streams, s.number)
 }
 
-func (*http2) conflicts(_ string, detail any) bool {
+func (*http2Conn) conflicts(_ string, detail any) bool {
 	s, ok := detail.(*http2Stream)
 	return ok && s.method == "" && hasConflict(s.response.call.api)
 }
 
 // reject ends the request's stream with an error. The earlier messages of a stream must have their replies first,
 // because the server may have applied them.
-func (d *http2) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
+func (d *http2Conn) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
 	s, ok := c.pending[i].detail.(*http2Stream)
 	if !ok || !d.answered || s.oldest(c) != i {
 		return nil, ""
 	}
 	if s.method != "" {
-		reply, text = s.grpcError()
+		reply, text = s.grpcError(c.log.Get(c.pending[i].id).Class)
 	} else {
 		reply, text = s.httpError(conflict)
 	}
+	if reply == nil {
+		return nil, ""
+	}
 	// The server never sees the frame, so the proxy must give the client its share of the window back.
 	if n := c.pending[i].charged; n > 0 {
-		reply = append(reply, http2Frame{http2WindowUpdate, 0, 0, binary.BigEndian.AppendUint32(nil, uint32(n))}.bytes()...)
+		reply = append(reply, writeHTTP2(func(w *http2.Framer) error { return w.WriteWindowUpdate(0, uint32(n)) })...)
 	}
 	// The stream's later messages will get no reply.
 	later := slices.DeleteFunc(c.pending[i+1:], func(p call) bool { return p.detail == s })
@@ -289,20 +284,20 @@ func (d *http2) reject(c *Conn, i int, conflict bool) (reply []byte, text string
 	return reply, text
 }
 
-// grpcError returns the frames that end a call of gRPC with the error of an overloaded etcd, and their text.
-//
-// The code is RESOURCE_EXHAUSTED. UNAVAILABLE would test nothing new: a broken connection gives that code too, and
-// most clients then repeat a read by themselves, so that their caller never sees an error.
-func (s *http2Stream) grpcError() (reply []byte, text string) {
-	const code, description = "8", "etcdserver: too many requests"
+// grpcError returns the frames that end a call of gRPC with an error, and their text. class is that of the request.
+func (s *http2Stream) grpcError(class fault.Class) (reply []byte, text string) {
+	code, description := etcdError(s.method, class, s.needsLeader)
+	if code == "" {
+		return nil, ""
+	}
 	fields := literalField("grpc-status", code) + literalField("grpc-message", description)
 	if !s.headed {
 		fields = literalField(":status", "200") + literalField("content-type", "application/grpc") + fields
 	}
-	trailers := http2Frame{http2Headers, http2EndHeaders | http2EndStream, s.number, []byte(fields)}
-	// The reset closes the client's half of the stream too, so that it ignores what the server has sent meanwhile.
-	reset := http2Frame{http2Reset, 0, s.number, []byte(http2NoError)}
-	return append(trailers.bytes(), reset.bytes()...), words("error", description)
+	return writeHTTP2(func(w *http2.Framer) error {
+		// The reset closes the client's half of the stream too, so that it ignores what the server has sent meanwhile.
+		return errors.Join(writeHeaders(w, s.number, fields, true), w.WriteRSTStream(s.number, http2.ErrCodeNo))
+	}), words("error", description)
 }
 
 // httpError returns the frames of an error response, and their text. conflict selects the error for contention.
@@ -317,9 +312,9 @@ func (s *http2Stream) httpError(conflict bool) (reply []byte, text string) {
 	if status == http.StatusTooManyRequests {
 		fields += literalField("retry-after", "1")
 	}
-	head := http2Frame{http2Headers, http2EndHeaders, s.number, []byte(fields)}
-	data := http2Frame{http2Data, http2EndStream, s.number, []byte(body)}
-	return append(head.bytes(), data.bytes()...), text
+	return writeHTTP2(func(w *http2.Framer) error {
+		return errors.Join(writeHeaders(w, s.number, fields, false), w.WriteData(s.number, true, []byte(body)))
+	}), text
 }
 
 // literalField encodes a short field so that it changes no table (RFC 7541, section 6.2.2).
@@ -335,9 +330,10 @@ const http2Malformed = "\x00\x01X\x00"
 // Fields must still reach it, or its table would differ from the client's.
 func withdrawHTTP2(b []byte) []byte {
 	f, _ := readHTTP2(b)
-	if f.kind != http2Headers {
-		return http2Frame{http2Reset, 0, f.stream, []byte(http2Cancel)}.bytes()
-	}
-	f.flags, f.payload = http2EndHeaders|http2EndStream, append(slices.Clip(f.payload), http2Malformed...)
-	return f.bytes()
+	return writeHTTP2(func(w *http2.Framer) error {
+		if f.Type != http2.FrameHeaders {
+			return w.WriteRSTStream(f.StreamID, http2.ErrCodeCancel)
+		}
+		return writeHeaders(w, f.StreamID, string(f.payload)+http2Malformed, true)
+	})
 }

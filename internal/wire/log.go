@@ -47,6 +47,9 @@ type Request struct {
 	Deletes *Deletion `json:"-"`
 	// Opaque reports that the protocol is unknown or encrypted.
 	Opaque bool `json:"opaque,omitempty"`
+	// Unreadable says why the request or its reply could not be read, as in "is encrypted with TLS". The words
+	// describe its connection.
+	Unreadable string `json:"unreadable,omitempty"`
 	// File reports that the request is a system call on a file, and Infallible that not even a broken disk keeps
 	// it from taking effect.
 	File       bool `json:"-"`
@@ -82,12 +85,8 @@ type Request struct {
 	// script is set if the request runs a script of the reference lock.
 	script storeScript
 	commitState
-}
-
-// commitState is the state of a request's transaction, if it has one.
-type commitState struct {
-	uncommitted, rolledBack bool
-	committed               time.Duration
+	// committed is when the request took effect, if that was after its delivery.
+	committed time.Duration
 }
 
 // ID identifies a request in a Log. The zero ID is no request.
@@ -103,7 +102,8 @@ type Log struct {
 	now     func() time.Duration
 	changed func()
 	// conns counts the connections.
-	conns atomic.Int64
+	conns    atomic.Int64
+	sessions mongoSessions
 
 	mu       sync.Mutex
 	requests []Request
@@ -112,7 +112,9 @@ type Log struct {
 
 // NewLog returns a log that reads the true time from now. If changed is not nil, it is called after
 // each change, and must not block.
-func NewLog(now func() time.Duration, changed func()) *Log { return &Log{now: now, changed: changed} }
+func NewLog(now func() time.Duration, changed func()) *Log {
+	return &Log{now: now, changed: changed, sessions: mongoSessions{open: map[string]*mongoTransaction{}}}
+}
 
 // Sent adds a request that leaves its client now.
 func (l *Log) Sent(r Request) ID {

@@ -1,16 +1,12 @@
 package wire
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
-	"encoding/hex"
-	"fmt"
-	"math"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/fault"
 )
@@ -22,6 +18,8 @@ const (
 	mongoReply = 1 // OP_REPLY and OP_QUERY remain only for the handshake
 	mongoQuery = 2004
 	mongoMsg   = 2013
+
+	mongoCompressed = 2012
 
 	mongoChecksumPresent = 1 << 0
 	mongoMoreToCome      = 1 << 1
@@ -39,9 +37,34 @@ var (
 	mongoNoise = []string{"lsid", "txnNumber", "autocommit", "ordered", "limit", "singleBatch", "apiVersion", "new"}
 )
 
-// mongoDB decodes MongoDB's protocol. Each command is a request, and its reply names it. Compression
-// makes a connection opaque.
+// mongoDB decodes MongoDB's protocol. Each command is a request, and its reply names it.
 type mongoDB struct{}
+
+// mongoCall is the detail of a call.
+type mongoCall struct {
+	id   uint64 // of the message
+	name string // of the command, in lower case
+	// session and number identify the command's transaction, if it is in one. starts is set for its first command.
+	session, number string
+	starts          bool
+	// context has the elements that any other command in that transaction needs too.
+	context []byte
+	// retryable reports that the command is a retryable write, which has a number outside of a transaction.
+	retryable bool
+}
+
+func newMongoCall(m mongoMessage, op string) *mongoCall {
+	call := &mongoCall{id: m.id, name: strings.ToLower(op), number: m.fields.get("txnNumber").text}
+	if m.fields.get("autocommit").text == "" {
+		call.retryable = call.number != ""
+		return call
+	}
+	for _, name := range []string{"lsid", "txnNumber", "autocommit", "apiVersion", "apiStrict", "apiDeprecationErrors"} {
+		call.context = append(call.context, m.fields.get(name).encoded...)
+	}
+	call.session, call.starts = string(m.fields.get("lsid").encoded), m.fields.get("startTransaction").text != ""
+	return call
+}
 
 func (mongoDB) name() string { return "mongodb" }
 
@@ -94,6 +117,9 @@ func readMongo(b reader) (m mongoMessage, size int) {
 
 func (mongoDB) fromClient(c *Conn, b []byte) message {
 	m, size := readMongo(b)
+	if m.opcode == mongoCompressed {
+		c.giveUp(opaque{}, compressed)
+	}
 	if size <= 0 {
 		return message{size: size}
 	}
@@ -108,8 +134,8 @@ func (mongoDB) fromClient(c *Conn, b []byte) message {
 	if m.flags&mongoMoreToCome != 0 { // an unacknowledged write
 		return message{size: size, id: c.tell(r)}
 	}
-	id := c.ask(r, m.id)
-	if m.opcode != mongoMsg || m.fields.get("autocommit").text != "" { // part of a transaction
+	id := c.ask(r, newMongoCall(m, r.Op))
+	if m.opcode != mongoMsg {
 		c.commit(id)
 	}
 	return message{size: size, id: id}
@@ -158,9 +184,19 @@ func (f bsonField) values() (all []string) {
 
 func (mongoDB) fromServer(c *Conn, b []byte) message {
 	m, size := readMongo(b)
-	i := slices.IndexFunc(c.pending, func(p call) bool { return p.detail == m.responseTo })
+	i := slices.IndexFunc(c.pending, func(p call) bool { return p.detail.(*mongoCall).id == m.responseTo })
 	if size <= 0 || i < 0 {
 		return message{size: size}
+	}
+	command := c.pending[i].detail.(*mongoCall)
+	if command.context != nil {
+		c.log.sessions.follow(c, c.pending[i].id, command, m.fields)
+	}
+	if command.name == "hello" || command.name == "ismaster" {
+		// A client compresses only with a method that it finds in this field, and it ignores fields that it does not know.
+		if at := bytes.Index(b[:size], []byte("\x04compression\x00")); at >= 0 {
+			b[at+1] = 'C'
+		}
 	}
 	return message{size: size, id: c.answer(i, tidy(mongoResult(c.pending[i].op, m.fields), maxLine))}
 }
@@ -190,128 +226,42 @@ func mongoResult(op string, reply bsonFields) string {
 	return cmp.Or(strings.Replace(result.String(), "lastErrorObject: ", "", 1), "OK")
 }
 
-func (mongoDB) conflicts(op string, _ any) bool {
-	return slices.Contains([]string{"insert", "update", "delete", "findandmodify"}, strings.ToLower(op))
+// conflicts is true only in a transaction. Outside of one, the server itself repeats a write that has met another.
+func (mongoDB) conflicts(_ string, detail any) bool {
+	command, ok := detail.(*mongoCall)
+	return ok && command.context != nil && slices.Contains(mongoWrites, command.name)
 }
 
-// reject answers with an error that the specification of retryable reads lists, and after which a
-// driver keeps its connection.
+// reject answers with an error that the specifications of retryable reads and writes list, and after which a driver
+// keeps its connection. Drivers decide by an error's labels whether to repeat a write or a transaction.
+// Within a transaction only a conflict is possible, and it aborts that transaction.
 func (mongoDB) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
-	text, fields := "error ExceededTimeLimit", "\x10code\x00\x06\x01\x00\x00"+
-		"\x02codeName\x00\x12\x00\x00\x00ExceededTimeLimit\x00"+"\x02errmsg\x00\x0a\x00\x00\x00timed out\x00"
-	id, ok := c.pending[i].detail.(uint64)
-	if conflict {
-		text, fields = "error WriteConflict", "\x10code\x00\x70\x00\x00\x00"+
-			"\x02codeName\x00\x0e\x00\x00\x00WriteConflict\x00"+"\x02errmsg\x00\x0f\x00\x00\x00write conflict\x00"
-	}
-	if !ok || i > 0 {
+	command := c.pending[i].detail.(*mongoCall)
+	code, name, description, label := int32(262), "ExceededTimeLimit", "operation exceeded time limit", ""
+	switch {
+	case i > 0 || command.context != nil && !conflict:
 		return nil, ""
-	}
-	fields = "\x10ok\x00\x00\x00\x00\x00" + fields + "\x00"
-	body := binary.LittleEndian.AppendUint32([]byte{0, 0, 0, 0, mongoBodySection}, uint32(4+len(fields)))
-	body = append(body, fields...)
-	header := []uint32{uint32(mongoHeader + len(body)), 0, uint32(id), mongoMsg}
-	reply, _ = binary.Append(nil, binary.LittleEndian, header)
-	return append(reply, body...), text
-}
-
-// The types of BSON (bsonspec.org/spec.html) that are not deprecated, except for code.
-const (
-	bsonDouble    = 0x01
-	bsonString    = 0x02
-	bsonDocument  = 0x03
-	bsonArray     = 0x04
-	bsonBinary    = 0x05
-	bsonObjectID  = 0x07
-	bsonBool      = 0x08
-	bsonTime      = 0x09
-	bsonNull      = 0x0a
-	bsonRegexp    = 0x0b
-	bsonInt32     = 0x10
-	bsonTimestamp = 0x11
-	bsonInt64     = 0x12
-	bsonDecimal   = 0x13
-)
-
-// bsonField is an element of a document. It has fields if it is a document or an array, and otherwise text.
-type bsonField struct {
-	kind       uint64
-	name, text string
-	fields     bsonFields
-}
-
-type bsonFields []bsonField
-
-// sized reads bytes that follow their size, which counts itself.
-func (b *reader) sized() reader { return b.bytes(int(b.little(4)) - 4) }
-
-// readBSON reads a document, up to its first element of an unknown type.
-func readBSON(from *reader, depth int) (fields bsonFields) {
-	b := from.sized()
-	for depth < maxDepth && len(fields) < maxItems {
-		f := bsonField{kind: b.little(1), name: b.string()}
-		switch f.kind {
-		case bsonDocument, bsonArray:
-			f.fields = readBSON(&b, depth+1)
-		case bsonDouble:
-			f.text = strconv.FormatFloat(math.Float64frombits(b.little(8)), 'f', -1, 64)
-		case bsonString:
-			f.text = value(strings.TrimSuffix(string(b.bytes(int(b.little(4)))), "\x00"), maxValue)
-		case bsonBinary:
-			n := int(b.little(4))
-			b.little(1) // the subtype
-			f.text = value(string(b.bytes(n)), maxValue)
-		case bsonObjectID:
-			f.text = hex.EncodeToString(b.bytes(12))
-		case bsonBool:
-			f.text = strconv.FormatBool(b.little(1) != 0)
-		case bsonTime:
-			f.text = time.UnixMilli(int64(b.little(8))).UTC().Format(time.RFC3339Nano)
-		case bsonNull:
-			f.text = "null"
-		case bsonRegexp:
-			f.text = "/" + b.string() + "/" + b.string()
-		case bsonInt32:
-			f.text = fmt.Sprint(int32(b.little(4)))
-		case bsonInt64, bsonTimestamp:
-			f.text = fmt.Sprint(int64(b.little(8)))
-		case bsonDecimal:
-			f.text = value(string(b.bytes(16)), maxValue)
-		default: // or the end
-			return fields
+	case conflict:
+		code, name, label = 112, "WriteConflict", "TransientTransactionError"
+		description = "Write conflict during plan execution and yielding is disabled."
+		abort := *command
+		abort.name = "aborttransaction"
+		c.substitute = substitute{
+			mongoBytes(command.id, 0, bsonNumber("abortTransaction", 1), command.context, bsonText("$db", "admin")), &abort,
 		}
-		fields = append(fields, f)
+	case command.retryable:
+		label = "RetryableWriteError"
 	}
-	return fields
+	fields := slices.Concat(bsonNumber("ok", 0), bsonText("errmsg", description), bsonNumber("code", code), bsonText("codeName", name))
+	if label != "" {
+		fields = append(fields, bsonElement(bsonArray, "errorLabels", bsonObject(bsonText("0", label)))...)
+	}
+	return mongoBytes(0, command.id, fields), "error " + name
 }
 
-// get returns the field with a name, or a zero one.
-func (fields bsonFields) get(name string) bsonField {
-	if i := slices.IndexFunc(fields, func(f bsonField) bool { return f.name == name }); i >= 0 {
-		return fields[i]
-	}
-	return bsonField{}
-}
-
-func (fields bsonFields) String() string {
-	var parts []string
-	for _, f := range fields {
-		parts = append(parts, f.name+": "+f.String())
-	}
-	return strings.Join(parts, ", ")
-}
-
-// String returns the field's value, much as the MongoDB shell prints it.
-func (f bsonField) String() string {
-	switch f.kind {
-	case bsonDocument:
-		return "{" + f.fields.String() + "}"
-	case bsonArray:
-		var items []string
-		for _, item := range f.fields {
-			items = append(items, item.String())
-		}
-		return "[" + strings.Join(items, ", ") + "]"
-	}
-	return f.text
+// mongoBytes returns an OP_MSG whose body has the elements.
+func mongoBytes(id, responseTo uint64, elements ...[]byte) []byte {
+	body := slices.Concat([]byte{0, 0, 0, 0, mongoBodySection}, bsonObject(elements...)) // there are no flags
+	header, _ := binary.Append(nil, binary.LittleEndian, []uint32{uint32(mongoHeader + len(body)), uint32(id), uint32(responseTo), mongoMsg})
+	return append(header, body...)
 }

@@ -1,9 +1,8 @@
 package wire
 
 import (
-	"bytes"
-	"cmp"
 	"fmt"
+	"io"
 	"math"
 	"regexp"
 	"slices"
@@ -17,6 +16,9 @@ const (
 	// myLastPrepared names the latest statement in MariaDB, whose clients need not wait for its id.
 	myLastPrepared = math.MaxUint32
 
+	// mySSLRequest is the length of SSLRequest, which is the beginning of a login.
+	mySSLRequest = 32
+
 	// Capabilities. MariaDB's own are in the upper half.
 	myCompress         = 1 << 5
 	myProtocol41       = 1 << 9
@@ -28,11 +30,17 @@ const (
 	myCacheMetadata    = 1 << 36
 
 	// The commands that are not in mySetup.
-	myQuit    = 0x01
-	myQuery   = 0x03
-	myPrepare = 0x16
-	myExecute = 0x17
-	myClose   = 0x19
+	myQuit            = 0x01
+	myQuery           = 0x03
+	myFieldList       = 0x04
+	myChangeUser      = 0x11
+	myPrepare         = 0x16
+	myExecute         = 0x17
+	myLongData        = 0x18
+	myClose           = 0x19
+	myFetch           = 0x1c
+	myResetConnection = 0x1f
+	myBulkExecute     = 0xfa // of MariaDB
 
 	// The first bytes of replies.
 	myOK   = 0x00
@@ -49,27 +57,35 @@ const (
 )
 
 // mySetup has the commands that maintain a connection, and whose reply is one packet.
-var mySetup = map[uint64]string{0x02: "InitDB", 0x0e: "Ping", 0x1a: "ResetStatement", 0x1b: "SetOption"}
-
-// myResetConnection is like those of mySetup, but it also releases the session's locks.
-const myResetConnection = 0x1f
+var mySetup = map[uint64]string{
+	0x02: "InitDB", 0x07: "Refresh", 0x09: "Statistics", 0x0c: "Kill", 0x0d: "Debug", 0x0e: "Ping", 0x1a: "ResetStatement", 0x1b: "SetOption",
+}
 
 // mySQL decodes the client/server protocol of MySQL and MariaDB (dev.mysql.com/doc/dev/mysql-server,
-// "Client/Server Protocol"). Each command is a request, and all its results are one reply. Compression,
-// fetching from a cursor, and sending files or long data make a connection opaque.
+// "Client/Server Protocol"). Each command is a request, and all its results are one reply.
 type mySQL struct {
 	capabilities                uint64 // of the server, and then of both sides
 	greeted, loggingIn, started bool
 	inTransaction               bool                    // after the last statement that succeeded
+	uploading                   bool                    // the client is sending a file
 	statements                  map[uint64]*myStatement // by id
+	reply                       myReply
 }
 
 // myStatement is the detail of a call that has SQL.
 type myStatement struct {
-	sql string
+	sql      string
+	commands []sqlCommand
 	// binary is set if the statement is prepared. Both sides then send types only when they change.
 	binary              bool
 	parameters, columns []uint64
+	// long has the numbers of the parameters that were sent ahead of the next execution.
+	long map[int]bool
+}
+
+func newMyStatement(sql string, binary bool) *myStatement {
+	sql = abridge(sql)
+	return &myStatement{sql: sql, commands: splitSQL(sql, true), binary: binary, long: map[int]bool{}}
 }
 
 func (*mySQL) name() string { return "mysql" }
@@ -79,29 +95,46 @@ func newMySQL() decoder { return &mySQL{statements: map[uint64]*myStatement{}} }
 // myPackets reads packets. Once there are no more, it returns empty ones.
 type myPackets struct {
 	b []byte
-	// size is that of the packets so far, or incomplete or invalid once stopped is set.
+	// size is that of the packets so far, or incomplete once stopped is set.
 	size    int
 	stopped bool
 }
 
-func (p *myPackets) next() reader {
-	if p.stopped {
-		return nil
-	}
-	rest := reader(p.b[p.size:])
-	complete := len(rest) >= myHeader
-	n := int(rest.little(3))
-	rest.little(1) // the sequence number
-	switch {
-	case n == myLongest:
-		p.size, p.stopped = invalid, true
-	case !complete || len(rest) < n:
-		p.size, p.stopped = incomplete, true
-	default:
+// next returns a packet. Of one that others continue, it returns the first part and skips the rest.
+func (p *myPackets) next() (first reader) {
+	for n := myLongest; n == myLongest && !p.stopped; {
+		rest := reader(p.b[p.size:])
+		complete := len(rest) >= myHeader
+		n = int(rest.little(3))
+		rest.little(1) // the sequence number
+		if !complete || len(rest) < n {
+			p.size, p.stopped = incomplete, true
+			return nil
+		}
 		p.size += myHeader + n
-		return rest[:n]
+		if first == nil {
+			first = rest[:n]
+		}
 	}
-	return nil
+	return first
+}
+
+// ReadMySQLPacket reads one packet of MySQL's protocol with its header, and nothing after it.
+func ReadMySQLPacket(r io.Reader) ([]byte, error) {
+	header := make(reader, myHeader)
+	if _, err := io.ReadFull(r, header); err != nil {
+		return nil, err
+	}
+	packet := slices.Clone(header)
+	packet = append(packet, make([]byte, header.little(3))...)
+	_, err := io.ReadFull(r, packet[myHeader:])
+	return packet, err
+}
+
+// StartsTLS reports whether the first packet of a MySQL client, with its header, says that TLS follows.
+func StartsTLS(packet []byte) bool {
+	body := reader(packet[myHeader:])
+	return len(body) == mySSLRequest && body.little(4)&mySSL != 0
 }
 
 // length reads a length-encoded integer.
@@ -133,6 +166,10 @@ func (d *mySQL) fromClient(c *Conn, b []byte) message {
 		return d.login(c, body, p.size)
 	}
 	m := message{size: p.size}
+	if d.uploading {
+		d.uploading = len(body) > 0
+		return m
+	}
 	switch code := body.little(1); code {
 	case myQuery:
 		if d.capabilities&myQueryAttributes != 0 {
@@ -140,20 +177,31 @@ func (d *mySQL) fromClient(c *Conn, b []byte) message {
 			body.length() // the number of sets, which is 1
 			d.readParameters(&body, new(myStatement), n)
 		}
-		s := &myStatement{sql: string(body)}
+		s := newMyStatement(string(body), false)
 		m.id = c.ask(s.request(nil), s)
 	case myPrepare:
-		s := &myStatement{sql: string(body), binary: true}
+		s := newMyStatement(string(body), true)
 		d.statements[myLastPrepared] = s
 		m.id = c.ask(Request{Op: "Prepare", Text: "Prepare " + s.request(nil).Text, Background: true}, s)
 	case myExecute:
 		m.id = d.execute(c, body)
+	case myBulkExecute: // its rows of parameters are not shown
+		s := d.prepared(&body)
+		m.id = c.ask(s.request(nil), s)
+	case myLongData:
+		s := d.prepared(&body)
+		s.long[int(body.little(2))] = true
+	case myFetch:
+		m.id = c.ask(Request{Op: "Fetch", Text: "Fetch"}, &myStatement{binary: true, columns: d.prepared(&body).columns})
+	case myFieldList:
+		m.id = c.ask(background("FieldList"), new(myStatement))
 	case myClose:
 		delete(d.statements, body.little(4))
 		m.id = c.tell(background("CloseStatement"))
 	case myQuit:
 		m.id = c.tell(goodbye("Quit"))
-	case myResetConnection:
+	case myResetConnection, myChangeUser: // both roll back, and release the session's locks
+		d.started = code == myResetConnection
 		m.id = c.ask(Request{Op: "ResetConnection", Text: "ResetConnection", Releases: Hold{Owner: thisConnection}}, nil)
 	default:
 		if mySetup[code] == "" {
@@ -168,23 +216,36 @@ func (d *mySQL) fromClient(c *Conn, b []byte) message {
 func (d *mySQL) login(c *Conn, body reader, size int) message {
 	if !d.loggingIn {
 		d.loggingIn = true
+		isSSLRequest := len(body) == mySSLRequest
 		wanted := body.little(4)
 		body.bytes(4 + 1 + 19) // the largest packet, the character set, a filler
+		offered := d.capabilities
 		d.capabilities &= wanted | body.little(4)<<32
 		switch {
-		case wanted&mySSL != 0:
-			c.decoder = newTLS()
+		case wanted&mySSL != 0 && isSSLRequest: // otherwise the proxy has taken that, and decrypts
+			c.giveUp(newTLS(), encrypted)
 			return message{size: size, id: c.tell(background("SSLRequest"))}
-		case wanted&myProtocol41 == 0 || d.capabilities&(myCompress|myCompressZstd|myOptionalMetadata) != 0:
+		case wanted&(myCompress|myCompressZstd)&offered != 0: // though it was told that the server cannot
+			c.giveUp(opaque{}, compressed)
+			return message{size: invalid}
+		case wanted&myProtocol41 == 0:
 			return message{size: invalid}
 		}
 	}
 	return message{size: size, id: c.ask(background("Login"), nil)}
 }
 
+// prepared reads the ID of a prepared statement, and returns that statement.
+func (d *mySQL) prepared(b *reader) *myStatement {
+	if s := d.statements[b.little(4)]; s != nil {
+		return s
+	}
+	return newMyStatement("EXECUTE", true)
+}
+
 // execute logs COM_STMT_EXECUTE.
 func (d *mySQL) execute(c *Conn, body reader) ID {
-	s := cmp.Or(d.statements[body.little(4)], &myStatement{sql: "EXECUTE", binary: true})
+	s := d.prepared(&body)
 	flags := body.little(1)
 	body.little(4) // the number of iterations, which is 1
 	var n uint64
@@ -198,9 +259,11 @@ func (d *mySQL) execute(c *Conn, body reader) ID {
 	}
 	known := s.parameters
 	id := c.ask(s.request(d.readParameters(&body, s, n)), s)
-	if !slices.Equal(known, s.parameters) { // the client may never send these types again
+	// The client may never send these types again, and the server would keep the long parameters.
+	if !slices.Equal(known, s.parameters) || len(s.long) > 0 {
 		c.commit(id)
 	}
+	clear(s.long)
 	return id
 }
 
@@ -219,13 +282,16 @@ func (d *mySQL) readParameters(b *reader, s *myStatement, n uint64) []string {
 			}
 		}
 	}
-	return myValues(b, s.parameters, nulls, 0)
+	return myValues(b, s.parameters, nulls, 0, s.long)
 }
 
-// myValues reads values of the binary protocol. Value i is NULL if bit offset+i of nulls is set.
-func myValues(b *reader, types []uint64, nulls []byte, offset int) (values []string) {
+// myValues reads values of the binary protocol. Value i is NULL if bit offset+i of nulls is set, and is
+// left out if it is in long.
+func myValues(b *reader, types []uint64, nulls []byte, offset int, long map[int]bool) (values []string) {
 	for i, kind := range types {
-		if bit := offset + i; bit/8 >= len(nulls) || nulls[bit/8]>>(bit%8)&1 != 0 {
+		if bit := offset + i; long[i] {
+			values = append(values, "?")
+		} else if bit/8 >= len(nulls) || nulls[bit/8]>>(bit%8)&1 != 0 {
 			values = append(values, "NULL")
 		} else {
 			values = append(values, myValue(b, byte(kind)))
@@ -285,7 +351,7 @@ func (s *myStatement) request(parameters []string) Request {
 		}
 		return token
 	})
-	r := sqlRequest([]statement{{sql: sql}})
+	r := sqlRequest([]statement{{sql: sql, commands: s.commands}})
 	if r.Op == "UPDATE" || strings.Contains(strings.ToUpper(s.sql), "ON DUPLICATE KEY") {
 		r.ambiguous = true // a row that has the new values already is not counted
 	}
@@ -295,192 +361,4 @@ func (s *myStatement) request(parameters []string) Request {
 		r.Background = true
 	}
 	return r
-}
-
-func (d *mySQL) fromServer(c *Conn, b []byte) message {
-	p := myPackets{b: b}
-	first := p.next()
-	switch {
-	case p.stopped:
-		return message{size: p.size}
-	case bytes.HasPrefix(first, []byte(myProgress)):
-		return message{size: p.size}
-	case !d.greeted:
-		d.readGreeting(first)
-	case !d.started:
-		d.started = first.begins(myOK)
-	}
-	if len(c.pending) == 0 { // the end of a login, or the reason for closing the connection
-		return message{size: p.size}
-	}
-	text := "OK"
-	s, _ := c.pending[0].detail.(*myStatement)
-	switch {
-	case first.begins(myErr):
-		text = myError(first, s)
-	case s == nil:
-	case c.pending[0].op == "Prepare":
-		d.readPrepared(&p, first, s)
-	case first.begins(myNull):
-		return message{size: invalid}
-	default:
-		text = d.readResults(&p, first, s)
-	}
-	if p.stopped {
-		return message{size: p.size}
-	}
-	followTransaction(c, d.inTransaction, text)
-	return message{size: p.size, id: c.answer(0, text)}
-}
-
-// readGreeting reads the capabilities in HandshakeV10.
-func (d *mySQL) readGreeting(b reader) {
-	b.string()         // the versions of the protocol and the server
-	b.bytes(4 + 8 + 1) // the connection's id, a challenge, a filler
-	d.capabilities = b.little(2)
-	b.bytes(1 + 2) // the character set, the status
-	d.capabilities |= b.little(2) << 16
-	b.bytes(1 + 6) // the length of the challenge, a filler
-	d.capabilities |= b.little(4) << 32
-	d.greeted = true
-}
-
-// myError describes an ERR packet. The message may quote the user of a login, or a statement.
-func myError(b reader, s *myStatement) string {
-	b.little(1)
-	text := fmt.Sprint("error ", b.little(2))
-	if s == nil || mentionsCredential(s.sql) || myCredential.MatchString(s.sql) {
-		return text
-	}
-	b.bytes(len("#HY000"))
-	return words(text, tidy(string(b), maxPart))
-}
-
-// readPrepared reads COM_STMT_PREPARE_OK and the definitions that follow it.
-func (d *mySQL) readPrepared(p *myPackets, first reader, s *myStatement) {
-	first.little(1)
-	d.statements[first.little(4)] = s
-	columns := first.little(2)
-	if parameters := first.little(2); parameters > 0 {
-		d.readTypes(p, parameters)
-	}
-	if columns > 0 {
-		s.columns, _ = d.readTypes(p, columns)
-	}
-}
-
-// readTypes reads n definitions of columns, and the status after them.
-func (d *mySQL) readTypes(p *myPackets, n uint64) (types []uint64, status uint64) {
-	for ; n > 0 && !p.stopped; n-- {
-		column := p.next()
-		// The type is followed by flags, decimals and a filler.
-		column.bytes(len(column) - (1 + 2 + 1 + 2))
-		types = append(types, column.little(1))
-	}
-	if d.capabilities&myDeprecateEOF == 0 {
-		_, status = d.readEnd(p.next())
-	}
-	return types, status
-}
-
-// readEnd reads an OK or EOF packet.
-func (d *mySQL) readEnd(b reader) (affected, status uint64) {
-	if b.little(1) == myEOF && d.capabilities&myDeprecateEOF == 0 {
-		b.little(2) // the number of warnings
-		return 0, b.little(2)
-	}
-	affected = b.length()
-	b.length() // the last id that was inserted
-	return affected, b.little(2)
-}
-
-// readResults reads the reply to a statement.
-func (d *mySQL) readResults(p *myPackets, first reader, s *myStatement) string {
-	var results []string
-	for ; !p.stopped; first = p.next() {
-		result, status := d.readResult(p, first, s)
-		results = append(results, result)
-		if !p.stopped && !errorReply.MatchString(result) {
-			d.inTransaction = status&myInTransaction != 0
-		}
-		if status&myMoreResults == 0 {
-			break
-		}
-	}
-	return strings.Join(results, "; ")
-}
-
-// readResult reads one result. Of a result set it shows the first row.
-func (d *mySQL) readResult(p *myPackets, first reader, s *myStatement) (text string, status uint64) {
-	switch {
-	case first.begins(myErr):
-		return myError(first, s), 0
-	case first.begins(myOK):
-		affected, status := d.readEnd(first)
-		return fmt.Sprint("OK, ", affected, " affected"), status
-	}
-	n := first.length()
-	if d.capabilities&myCacheMetadata != 0 && first.little(1) == 0 {
-		_, status = d.readTypes(p, 0)
-	} else {
-		s.columns, status = d.readTypes(p, n)
-	}
-	if status&myCursorExists != 0 {
-		return "a cursor", status
-	}
-	text = "no rows"
-	for rows := 0; !p.stopped; rows++ {
-		switch row := p.next(); {
-		case row.begins(myErr):
-			return myError(row, s), 0
-		case row.begins(myEOF):
-			_, status = d.readEnd(row)
-			if rows > 1 {
-				text += fmt.Sprint(" and ", rows-1, " more")
-			}
-			return text, status
-		case rows == 0:
-			text = "(" + strings.Join(s.readRow(row), ", ") + ")"
-		}
-	}
-	return "", 0
-}
-
-func (s *myStatement) readRow(b reader) (values []string) {
-	if s.binary {
-		const reserved = 2 // bits in the bitmap of NULLs
-		b.little(1)
-		nulls := b.bytes((len(s.columns) + reserved + 7) / 8)
-		return myValues(&b, s.columns, nulls, reserved)
-	}
-	for len(b) > 0 && len(values) < maxItems {
-		if b.begins(myNull) {
-			b.little(1)
-			values = append(values, "NULL")
-		} else {
-			values = append(values, value(b.counted(), maxValue))
-		}
-	}
-	return values
-}
-
-func (*mySQL) conflicts(op string, _ any) bool { return slices.Contains(dataVerbs, op) }
-
-// reject answers with ER_LOCK_WAIT_TIMEOUT. It undoes only its statement, so a transaction goes on.
-// A conflict is ER_LOCK_DEADLOCK, which rolls the transaction back.
-func (d *mySQL) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
-	body := "\xff\xb5\x04#HY000Lock wait timeout exceeded; try restarting transaction"
-	s, ok := c.pending[i].detail.(*myStatement)
-	if !ok || i > 0 || slices.Contains([]string{"Prepare", "BEGIN", "START", "COMMIT", "ROLLBACK"}, c.pending[i].op) {
-		return nil, ""
-	}
-	if conflict {
-		body = "\xff\xbd\x04#40001Deadlock found when trying to get lock; try restarting transaction"
-		query := "ROLLBACK"
-		if d.capabilities&myQueryAttributes != 0 {
-			query = "\x00\x01" + query // one set of no attributes
-		}
-		c.substitute = append([]byte{byte(1 + len(query)), 0, 0, 0, myQuery}, query...)
-	}
-	return append([]byte{byte(len(body)), 0, 0, 1}, body...), myError(reader(body), s)
 }

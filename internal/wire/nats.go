@@ -46,7 +46,7 @@ type natsMessage struct {
 func readNATS(b []byte, verbs ...string) (natsMessage, int) {
 	head, _, complete := bytes.Cut(b, []byte("\n"))
 	args := strings.Fields(string(head))
-	if len(args) == 0 {
+	if len(args) == 0 || len(head) > maxHeld {
 		return natsMessage{}, invalid
 	}
 	m, at := natsMessage{verb: strings.ToUpper(args[0]), args: args[1:]}, len(head)+1

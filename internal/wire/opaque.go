@@ -25,7 +25,7 @@ func (opaque) fromServer(c *Conn, b []byte) message {
 // write logs an opaque request of n bytes.
 func write(c *Conn, n int) message {
 	c.pending = nil
-	return message{size: n, id: c.ask(Request{Op: "write", Text: "write " + size(n), Opaque: true}, nil)}
+	return message{size: n, id: c.ask(Request{Op: "write", Text: "write " + size(n), Opaque: true, Unreadable: c.unreadable}, nil)}
 }
 
 func size(n int) string { return strconv.Itoa(n) + " bytes" }

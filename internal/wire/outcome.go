@@ -12,7 +12,8 @@ type Outcome uint8
 
 // The outcomes.
 const (
-	// Unknown means that there is no reply yet, or that the server has only queued the request.
+	// Unknown means that there is no reply yet, that the server has only queued the request, or that the request's
+	// connection has ended and left it open whether its transaction commits.
 	Unknown Outcome = iota
 	// Applied means that the server did what it was asked to.
 	Applied
@@ -25,14 +26,14 @@ const (
 // errorReply matches the errors of all protocols. A number alone is no status of HTTP: it may be the length of a list.
 var errorReply = regexp.MustCompile(`^(error\b|[45]\d\d [A-Z]|status [45]\d\d)`)
 
-// Outcome returns what the server did with r. A write in an open SQL transaction is Applied until that is rolled back.
+// Outcome returns what the server did with r. A write in an open transaction is Applied until that is rolled back.
 func (r Request) Outcome() Outcome {
 	switch reply := cmp.Or(r.result, r.Reply); {
 	case r.Settled != nil:
 		return r.Settled.Outcome
 	case r.rolledBack || errorReply.MatchString(reply):
 		return Refused
-	case reply == "" || r.uncommitted && reply == queued:
+	case reply == "" || r.orphaned || r.uncommitted && reply == queued:
 		return Unknown
 	case r.refusal == nil || !r.refusal.MatchString(reply):
 		return Applied
@@ -105,25 +106,4 @@ type Deletion struct {
 	From string
 	// Keys are the keys, or the values by which rows are selected.
 	Keys []string
-}
-
-// enlist notes that the effect of a request depends on the open transaction of its connection.
-func (c *Conn) enlist(id ID) {
-	if len(c.transaction) < maxPending {
-		c.transaction = append(c.transaction, id)
-		c.log.update(id, func(r *Request) { r.uncommitted = true })
-	}
-}
-
-// endTransaction settles the requests of the open transaction. results has their replies, if those were put off.
-func (c *Conn) endTransaction(committed bool, results []string) {
-	for i, id := range c.transaction {
-		c.log.update(id, func(r *Request) {
-			r.uncommitted, r.rolledBack, r.committed = false, !committed, c.log.now()
-			if i < len(results) {
-				r.result = results[i]
-			}
-		})
-	}
-	c.transaction = nil
 }

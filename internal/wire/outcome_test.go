@@ -55,7 +55,7 @@ func TestOutcomesOfRealClients(t *testing.T) {
 // MySQL does not count a row that an update leaves as it was.
 func TestOutcomeOfNoAffectedRows(t *testing.T) {
 	for sql, want := range map[string]Outcome{"UPDATE t SET a = 1": Ambiguous, "DELETE FROM t": Refused, "CREATE TABLE t (a int)": Applied} {
-		r := (&myStatement{sql: sql}).request(nil)
+		r := newMyStatement(sql, false).request(nil)
 		r.Reply = "OK, 0 affected"
 		if r.Outcome() != want {
 			t.Errorf("%s has the outcome %d", sql, r.Outcome())
@@ -69,14 +69,17 @@ func TestDeletions(t *testing.T) {
 		r.Header.Set("X-Amz-Target", target)
 		return apiOf(r).request(r, []byte(body))
 	}
+	deletion := pgStatement("delete from locks where name = $1 and owner = 'me'")
+	deletion.parameters = "$1=job"
 	const lease = "/apis/coordination.k8s.io/v1/namespaces/n/leases/a"
 	for want, r := range map[string]Request{
 		"unknown":                        overHTTP(http.MethodPatch, lease, "", `{"spec":{"renewTime":"now"}}`),
+		"refused":                        overHTTP(http.MethodPatch, lease+"?dryRun=All", "", "{}"),
 		"unknown deletes [a]":            overHTTP(http.MethodDelete, lease, "", ""),
 		"unknown deletes [/bucket/a]":    overHTTP(http.MethodDelete, "/bucket/a", "", ""),
 		"unknown deletes id=a []":        overHTTP(http.MethodPost, "/", "DynamoDB_20120810.DeleteItem", `{"Key":{"id":{"S":"a"}}}`),
 		"unknown deletes [b]":            published(natsMessage{args: []string{"$KV.locks.b"}, headers: "\r\nKV-Operation: DEL\r\n"}),
-		"unknown deletes locks [me job]": sqlRequest([]statement{{"delete from locks where name = $1 and owner = 'me'", "$1=job"}}),
+		"unknown deletes locks [me job]": sqlRequest([]statement{deletion}),
 	} {
 		if got := effect(r); got != want {
 			t.Errorf("%s: got %q, want %q", r.Text, got, want)

@@ -1,10 +1,10 @@
 package wire
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,28 +26,44 @@ const (
 	pgIdle, pgInTransaction, pgFailed = 'I', 'T', 'E'
 )
 
-// postgres decodes version 3 of PostgreSQL's frontend/backend protocol. A request is a simple query, or
-// the messages of an extended query up to Sync. Its reply ends with ReadyForQuery. An Execute that is
-// followed by Flush runs without Sync, so it is a request too, whose detail is its number of results.
+// postgres decodes version 3 of PostgreSQL's frontend/backend protocol. A request is a simple query, a function
+// call, or the messages of an extended query up to Sync. Its reply ends with ReadyForQuery. An Execute that is
+// followed by Flush runs without Sync, so it is a request too. The data of COPY passes between a request and its reply.
 type postgres struct {
-	started    bool              // the client has sent StartupMessage
-	status     byte              // of the transaction, as the server last reported it
-	usedTables bool              // the transaction may have read or written a table
-	statements map[string]string // the SQL of prepared statements, by name
+	started    bool // the client has sent StartupMessage
+	status     byte // of the transaction, as the server last reported it
+	isolation  pgIsolation
+	statements map[string]statement // the prepared ones, by name
 	portals    map[string]statement
 
-	// The request and the reply so far, which Flush may have split into several frames.
-	executed []statement
+	// The request so far, which may have several frames.
+	executed []statement // the first few
+	commands []sqlCommand
+	executes int
 	prepared string
 	flushed  bool
-	row      string
-	results  []string
+
+	// The reply so far, likewise.
+	row       string
+	results   []string
+	completed int // the number of commands that have succeeded
+	failed    bool
+	copied    bool // the client was asked for the data of a COPY
+}
+
+// pgQuery is the detail of a call after the login.
+type pgQuery struct {
+	commands []sqlCommand
+	conflict pgFailure
+	// end is the type of the request's last message. If that is Flush, awaited is how many results are still to come.
+	end     byte
+	awaited int
 }
 
 func (*postgres) name() string { return "postgres" }
 
 func newPostgres() decoder {
-	return &postgres{statements: map[string]string{}, portals: map[string]statement{}}
+	return &postgres{statements: map[string]statement{}, portals: map[string]statement{}}
 }
 
 // values reads a list of parameters or columns.
@@ -102,10 +118,11 @@ func pgScan(b []byte, types string, last func(kind byte, body reader, end int) b
 	return incomplete
 }
 
-// The message types. Those of COPY and of function calls are left out: they make a connection opaque.
+// The message types.
 const (
-	pgClientTypes = "BCDEHPQSXp"
-	pgServerTypes = "123ACDEIKNRSTZnstv"
+	pgClientTypes = "BCDEFHPQSXcdfp"
+	pgServerTypes = "123ACDEGHIKNRSTVWZcdnstv"
+	pgCopyTypes   = "cdf"
 )
 
 func (d *postgres) fromClient(c *Conn, b []byte) message {
@@ -116,7 +133,9 @@ func (d *postgres) fromClient(c *Conn, b []byte) message {
 	var last byte
 	m := message{size: pgScan(b, pgClientTypes, func(kind byte, _ reader, end int) bool {
 		last = kind
-		return strings.IndexByte("QSXp", kind) >= 0 || kind == 'H' && (end == len(b) || b[end] != 'S')
+		flushes := kind == 'H' && (end == len(b) || b[end] != 'S')
+		splitsBatch := kind == 'E' && end > maxHeld && end < len(b) && b[end] != 'S' && b[end] != 'H'
+		return strings.IndexByte("FQSXp"+pgCopyTypes, kind) >= 0 || flushes || splitsBatch
 	})}
 	if m.size <= 0 {
 		return m
@@ -126,26 +145,46 @@ func (d *postgres) fromClient(c *Conn, b []byte) message {
 		return false
 	})
 	switch last {
-	case 'H':
-		d.flushed = true
-		if len(d.executed) > 0 {
-			m.id = c.ask(d.request(), len(d.executed))
-			c.commit(m.id)
-			d.executed, d.prepared = nil, ""
-		}
 	case 'X':
 		m.id = c.tell(goodbye("Terminate"))
 	case 'p':
 		m.id = c.ask(background("Authenticate"), nil)
 		c.commit(m.id)
-	default:
-		m.id = c.ask(d.request(), nil)
-		if d.flushed {
-			c.commit(m.id)
+	case 'E': // a part of a long batch
+		d.flushed = true
+	case 'H':
+		if d.flushed = true; d.executes > 0 {
+			m.id = d.ask(c, last)
 		}
-		d.executed, d.prepared, d.flushed = nil, "", false
+	case 'F', 'Q', 'S':
+		m.id = d.ask(c, last)
+		d.flushed = false
 	}
 	return m
+}
+
+// ask logs the statements since the last request, which a message of the type end has ended.
+func (d *postgres) ask(c *Conn, end byte) ID {
+	query := &pgQuery{commands: d.commands, end: end}
+	if end == 'H' {
+		query.awaited = d.executes
+		if len(c.pending) == 0 { // the server may have answered the first part of a long batch
+			query.awaited = max(1, d.executes-d.completed)
+		}
+	}
+	main, chosen := mainCommand(d.commands), false
+	for _, s := range d.commands {
+		if s == main && !chosen && d.status != pgFailed {
+			query.conflict, chosen = d.isolation.conflict(s, d.status == pgInTransaction), true
+		}
+		d.isolation.follow(s)
+	}
+	id := c.ask(d.request(end), query)
+	if d.flushed {
+		c.commit(id)
+	}
+	d.executed, d.commands, d.executes, d.prepared = nil, nil, 0, ""
+	return id
 }
 
 // startup decodes the first messages, which have no type.
@@ -169,17 +208,20 @@ func (d *postgres) startup(c *Conn, b []byte) message {
 		return message{size: size, id: c.ask(background("GSSENCRequest"), nil)}
 	}
 	d.started = true
+	if choice := pgLevel.FindSubmatch(bytes.ToUpper(b[:size])); choice != nil {
+		d.isolation.login = string(choice[2])
+	}
 	return message{size: size, id: c.ask(background("Startup"), nil)}
 }
 
 func (d *postgres) readRequest(kind byte, body reader) {
 	switch kind {
 	case 'Q':
-		d.executed = append(d.executed, statement{sql: body.string()})
+		d.execute(pgStatement(body.string()))
 	case 'P':
 		name := body.string()
-		d.prepared = body.string()
-		d.statements[name] = d.prepared
+		d.statements[name] = pgStatement(body.string())
+		d.prepared = d.statements[name].sql
 	case 'B':
 		portal, name := body.string(), body.string()
 		body.bytes(2 * int(body.int(2))) // formats
@@ -188,18 +230,16 @@ func (d *postgres) readRequest(kind byte, body reader) {
 			parameters[i] = fmt.Sprintf("$%d=%s", i+1, p)
 		}
 		// A statement that PREPARE has defined is known by name only.
-		sql, ok := d.statements[name]
+		s, ok := d.statements[name]
 		if !ok {
-			sql = "EXECUTE " + name
+			s = pgStatement("EXECUTE " + name)
 		}
-		if mentionsCredential(sql) {
-			parameters = nil
+		if !mentionsCredential(s.sql) {
+			s.parameters = strings.Join(parameters, " ")
 		}
-		d.portals[portal] = statement{sql, strings.Join(parameters, " ")}
+		d.portals[portal] = s
 	case 'E':
-		if portal := body.string(); len(d.executed) < maxItems {
-			d.executed = append(d.executed, d.portals[portal])
-		}
+		d.execute(d.portals[body.string()])
 	case 'C':
 		if what := body.int(1); what == 'S' {
 			delete(d.statements, body.string())
@@ -209,79 +249,110 @@ func (d *postgres) readRequest(kind byte, body reader) {
 	}
 }
 
-// request describes the statements since the last request.
-func (d *postgres) request() Request {
-	if len(d.executed) == 0 {
-		// Drivers prepare a statement once for each connection.
-		r := background("Sync")
-		if d.prepared != "" {
-			r.Op, r.Text = "Parse", "Parse "+tidy(plainSQL(d.prepared), maxPart)
-		}
-		return r
-	}
-	d.usedTables = d.usedTables || slices.ContainsFunc(d.executed, statement.mayUseTables)
-	return sqlRequest(d.executed)
+func pgStatement(sql string) statement {
+	sql = abridge(sql)
+	return statement{sql: sql, commands: splitSQL(sql, false)}
 }
 
-var (
-	// pgTablelessCall matches the start of a call of a function for advisory locks, their keys or their timeout.
-	pgTablelessCall = regexp.MustCompile(`(?i)\b(pg_\w*advisory_\w+|hashtext\w*|set_config) ?\(`)
-	// pgTableless matches a statement that controls a transaction, changes a setting, or selects without a call.
-	pgTableless = regexp.MustCompile(`(?i)^((BEGIN|START|COMMIT|END|SET)\b[^;]*|SELECT [^;(]*)$`)
-	fromClause  = regexp.MustCompile(`(?i)\bFROM\b`)
-)
+func (d *postgres) execute(s statement) {
+	d.executes++
+	d.commands = append(d.commands, s.commands...)
+	if len(d.executed) < maxItems {
+		d.executed = append(d.executed, s)
+	}
+}
 
-// mayUseTables reports false only if s certainly reads and writes no table.
-func (s statement) mayUseTables() bool {
-	rest := pgTablelessCall.ReplaceAllString(plainSQL(s.sql), "")
-	return !pgTableless.MatchString(rest) || fromClause.MatchString(rest)
+// request describes the statements since the last request, which a message of the type end has ended.
+func (d *postgres) request(end byte) Request {
+	switch {
+	case end == 'F':
+		return Request{Op: "FunctionCall", Text: "FunctionCall"}
+	case len(d.executed) > 0:
+		return sqlRequest(d.executed)
+	case d.prepared != "": // drivers prepare a statement once for each connection
+		return Request{Op: "Parse", Text: "Parse " + tidy(plainSQL(d.prepared), maxPart), Background: true}
+	}
+	return background("Sync")
+}
+
+// pgOldest returns the detail of a call that awaits its reply, counted from the oldest. It is zero if there is none.
+func pgOldest(c *Conn, i int) *pgQuery {
+	if i < len(c.pending) {
+		if query, ok := c.pending[i].detail.(*pgQuery); ok {
+			return query
+		}
+	}
+	return new(pgQuery)
 }
 
 func (d *postgres) fromServer(c *Conn, b []byte) message {
 	if !d.started {
 		return d.encryption(c, b)
 	}
-	flushed := func() (results int) {
-		if len(c.pending) > 0 {
-			results, _ = c.pending[0].detail.(int)
-		}
-		return results
-	}
-	for b[0] == 'Z' && flushed() > 0 { // after an error, the server skips everything up to Sync
+	for b[0] == 'Z' && pgOldest(c, 0).awaited > 0 { // after an error, the server skips everything up to Sync
 		c.pending = c.pending[1:]
 	}
 	// A notification, a notice, and what belongs to no request pass one by one.
-	alone, awaited := len(c.pending) == 0 || b[0] == 'A' || b[0] == 'N', flushed()
-	m := message{size: pgScan(b, pgServerTypes, func(kind byte, body reader, _ int) bool {
-		switch kind {
-		case 'C', 'I', 's':
-			awaited--
-			return alone || awaited == 0
-		case 'R':
-			code := body.int(4)
-			return alone || code != pgAuthenticationOK && code != pgSASLFinal
-		case 'E':
-			return alone || awaited > 0 || pgFields(body)['V'] != "ERROR" // a fatal error ends the connection
-		}
-		return alone || kind == 'Z'
-	})}
+	alone, query := len(c.pending) == 0 || b[0] == 'A' || b[0] == 'N', pgOldest(c, 0)
+	var awaited int
+	var answers bool
+	scan := func(read func(kind byte, body reader)) int {
+		awaited = query.awaited
+		return pgScan(b, pgServerTypes, func(kind byte, body reader, end int) bool {
+			read(kind, body)
+			switch answers = false; kind {
+			case 'C', 'I', 's':
+				awaited--
+				answers = awaited == 0
+			case 'R':
+				code := body.int(4)
+				answers = code != pgAuthenticationOK && code != pgSASLFinal
+			case 'E':
+				answers = awaited > 0 || pgFields(body)['V'] != "ERROR" // a fatal error ends the connection
+			case 'Z':
+				answers = true
+			}
+			awaitsClient := kind == 'G' || kind == 'W' || kind == 'd' && d.copied // the last is replication
+			return alone || answers || awaitsClient || end > maxHeld
+		})
+	}
+	m := message{size: scan(func(byte, reader) {})}
 	if m.size <= 0 {
 		return m
 	}
-	pgScan(b[:m.size], pgServerTypes, func(kind byte, body reader, _ int) bool {
-		d.readReply(kind, body)
-		return false
-	})
-	if !alone {
-		reply := cmp.Or(strings.Join(d.results, "; "), "OK")
-		followTransaction(c, d.status != pgIdle, reply)
-		m.id = c.answer(0, reply)
-		d.row, d.results = "", nil
-		if d.status == pgIdle && len(c.pending) == 0 {
-			d.usedTables = false
-		}
+	scan(d.readReply)
+	switch {
+	case alone:
+	case answers:
+		m.id = d.answer(c, query)
+	default:
+		query.awaited, m.continues = max(0, awaited), c.pending[0].id
 	}
 	return m
+}
+
+// answer logs the reply so far as that to the oldest request, whose detail is query.
+func (d *postgres) answer(c *Conn, query *pgQuery) ID {
+	// Up to Sync, statements are in a transaction even without BEGIN.
+	reply := sqlReply{executed: query.commands, dooms: d.failed, open: d.status != pgIdle || query.end == 'H'}
+	if d.failed {
+		n := min(d.completed, len(query.commands))
+		reply.executed, reply.failed = query.commands[:n], query.commands[n:]
+	}
+	if mainCommand(query.commands).is("COMMIT", "END") && slices.Index(d.results, "ROLLBACK") == 0 {
+		c.transaction.doomed = true
+	}
+	c.followSQL(reply)
+	id := c.answer(0, cmp.Or(strings.Join(d.results, "; "), "OK"))
+	if d.copied && query.end == 'S' && pgOldest(c, 0).end == 'S' {
+		// The server ignores a Sync while it waits for data, so the client has sent another one.
+		c.answer(0, "OK")
+	}
+	d.row, d.results, d.completed, d.failed, d.copied = "", nil, 0, false, false
+	if d.status == pgIdle && len(c.pending) == 0 && query.end != 'H' {
+		d.isolation.transaction, d.isolation.usedTables = "", false
+	}
+	return id
 }
 
 // encryption decodes the byte that answers a request for encryption.
@@ -291,8 +362,9 @@ func (*postgres) encryption(c *Conn, b []byte) message {
 	case b[0] == 'N':
 		return message{size: 1, id: c.answer(0, "no")}
 	case b[0] == 'S':
-		c.decoder = newTLS()
-		return message{size: 1, id: c.answer(0, "yes")}
+		id := c.answer(0, "yes")
+		c.giveUp(newTLS(), encrypted)
+		return message{size: 1, id: id}
 	}
 	return message{size: invalid}
 }
@@ -306,7 +378,11 @@ func (d *postgres) readReply(kind byte, body reader) {
 		}
 	case 'C', 's':
 		result, d.row = words(body.string(), d.row), ""
+		d.completed++
+	case 'G', 'W':
+		d.copied = true
 	case 'E':
+		d.failed = true
 		fields := pgFields(body)
 		result = "error " + fields['C']
 		if fields['V'] == "ERROR" { // a failed login names the user
@@ -329,41 +405,4 @@ func pgFields(body reader) map[byte]string {
 	}
 	fields['V'] = cmp.Or(fields['V'], fields['S'])
 	return fields
-}
-
-// conflicts includes a commit only after the use of a table, since a serialization failure comes from dependencies
-// between the reads and writes of transactions (PostgreSQL manual, "Serializable Isolation Level").
-func (d *postgres) conflicts(op string, _ any) bool {
-	commits := d.status == pgInTransaction && (op == "COMMIT" || op == "END")
-	return slices.Contains(dataVerbs, op) || commits && d.usedTables
-}
-
-// reject fails a request as if its first message had. Within a transaction only a conflict does.
-func (d *postgres) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
-	const serialization, concurrent = "40001", "could not serialize access due to concurrent update"
-	switch {
-	case i > 0:
-	case !conflict && d.status == pgIdle:
-		return pgError("53200", "out of memory", pgIdle)
-	case !conflict:
-	case d.status == pgIdle:
-		return pgError(serialization, concurrent, pgIdle)
-	case d.status == pgInTransaction && slices.Contains(dataVerbs, c.pending[i].op):
-		c.substitute = pgMessage('Q', "DO 'BEGIN RAISE serialization_failure; END'\x00")
-		return pgError(serialization, concurrent, pgFailed)
-	case d.status == pgInTransaction:
-		c.substitute = pgMessage('Q', "ROLLBACK\x00")
-		return pgError(serialization, concurrent, pgIdle)
-	}
-	return nil, ""
-}
-
-// pgError returns a reply that is an error, and its text.
-func pgError(code, description string, status byte) (reply []byte, text string) {
-	reply = pgMessage('E', "SERROR\x00VERROR\x00C"+code+"\x00M"+description+"\x00\x00")
-	return append(reply, pgMessage('Z', string(status))...), words("error", code, description)
-}
-
-func pgMessage(kind byte, body string) []byte {
-	return append(binary.BigEndian.AppendUint32([]byte{kind}, uint32(pgHeader-1+len(body))), body...)
 }

@@ -126,6 +126,16 @@ var postgresConversations = []conversation{
 		up(pgParse("", "COMMIT"), pgBind(""), pgExecute, pg('H', "")), up(pgSync), down(pgReady),
 		up(pg('Q', "SELECT a\x00")), down(pg('C', "SELECT 0\x00"), pgReady),
 	), want: []string{"~[Startup] -> OK", "[UPDATE] t SET secret = *** -> error 42501 denied", "[COMMIT]", "~[Sync] -> OK", "[SELECT] a -> SELECT 0"}},
+	{name: "PostgreSQL COPY", turns: afterLogin(
+		up(pg('Q', "COPY t FROM STDIN\x00")), down(pg('G', "\x00\x00\x00")), up(pg('d', "1\n"), pg('c', "")), down(pg('C', "COPY 1\x00"), pgReady),
+		up(pgParse("", "COPY u FROM STDIN"), pgBind(""), pgExecute, pgSync), down(pg('1', ""), pg('2', ""), pg('G', "\x00\x00\x00")),
+		up(pg('d', "1\n"), pg('f', "no\x00"), pgSync), down(pg('E', "VERROR\x00C57014\x00Mfailed\x00\x00"), pgReady),
+		up(pg('Q', "COPY t TO STDOUT\x00")), down(pg('H', "\x00\x00\x00"), pg('d', "1\n"), pg('c', ""), pg('C', "COPY 1\x00"), pgReady),
+		up(pg('F', be32(952)+"\x00\x00\x00\x00\x00\x00")), down(pg('V', be32(-1)), pgReady),
+	), want: []string{
+		"~[Startup] -> OK", "[COPY] t FROM STDIN -> COPY 1", "[COPY] u FROM STDIN -> error 57014 failed", "~[Sync] -> OK",
+		"[COPY] t TO STDOUT -> COPY 1", "[FunctionCall] -> OK",
+	}},
 	{name: "PostgreSQL cancel", turns: []turn{up(be32(16), be32(pgCancelRequest), secret+"!")}, want: []string{"[CancelRequest]"}},
 	{name: "PostgreSQL TLS", turns: []turn{up(be32(8), be32(pgSSLRequest)), down("S"), up(clientHello)}, want: []string{"~[SSLRequest] -> yes", "~[TLS]"}},
 }
@@ -185,6 +195,11 @@ var httpConversations = []conversation{
 		"~[HEAD /ping] -> 200 OK", "[PUT /v1/kv/*?token] PUT /v1/kv/a?token -> 200 OK: true", "[PUT /b] -> 204 No Content",
 		"[GET /c] -> 200 OK",
 	}},
+	{name: "HTTP body that is refused and left out", byWrites: true, turns: []turn{
+		up("PUT /a HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"), down(httpResponse("412 Precondition Failed", "")),
+		up("PUT /b HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"), down(httpResponse("412 Precondition Failed", "")),
+		up("hi", httpRequest("GET /c", "")),
+	}, want: []string{"[PUT /a] -> 412 Precondition Failed", "[PUT /b] -> 412 Precondition Failed", "[GET /c]"}},
 	{name: "HTTP names", turns: []turn{up(httpRequest("PUT /v3beta/kv/lock-7/x?acquire=1", ""))}, want: []string{"[PUT /v3beta/kv/*/x?acquire] PUT /v3beta/kv/lock-7/x?acquire=1"}},
 	{name: "HTTP stream in both directions", byWrites: true, turns: []turn{
 		up(chunked("POST /keepalive HTTP/1.1", "a")), down(chunked("HTTP/1.1 200 OK", "b")), up("1\r\na\r\n"),
@@ -237,6 +252,14 @@ func record(kind byte, n int) string {
 
 var clientHello = record(tlsHandshake, 40)
 
+// The types and flags of HTTP/2's frames.
+const (
+	http2Data, http2Headers, http2Reset = 0, 1, 3
+	http2EndStream, http2EndHeaders     = 0x1, 0x4
+)
+
+func grpcFramed(message string) string { return "\x00" + be32(len(message)) + message }
+
 func h2(kind, flags byte, stream int, payload string) string {
 	return be32(len(payload))[1:] + string([]byte{kind, flags}) + be32(stream) + payload
 }
@@ -261,10 +284,14 @@ var otherConversations = []conversation{
 	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "~[TLS]", "[write] 35 bytes -> 1 bytes"}},
 	{name: "gRPC", turns: []turn{
 		// The fields are :method, :path with Huffman coding, and a token. The second call has their indexes.
-		up(http2Preface, h2(4, 0, 0, ""), h2(1, 4, 1, "\x83"+unhex("448f60a924882d9dcb6571af9b8b1bfcd5")+"\x40\x05token\x07"+secret), h2(0, 1, 1, secret)),
-		up(h2(1, 4, 3, "\x83\xbf\xbe"), h2(0, 1, 3, "12345"), h2(6, 0, 0, "12345678"), h2(1, 5, 5, "\x82\x04\x02/k")),
-		down(h2(4, 0, 0, ""), h2(1, 5, 3, "\x88"), h2(1, 4, 1, "\x88"), h2(0, 0, 1, "123456"), h2(1, 5, 1, "")),
-	}, want: []string{"[KV/Txn] (7 bytes) -> 6 bytes, condition failed", "[KV/Txn] (5 bytes) -> no message", "[GET /k]"}},
+		up(http2Preface, h2(4, 0, 0, ""), h2(1, 4, 1, "\x83"+unhex("448f60a924882d9dcb6571af9b8b1bfcd5")+"\x40\x05token\x07"+secret), h2(0, 1, 1, grpcFramed(secret))),
+		up(h2(1, 4, 3, "\x83\xbf\xbe"), h2(0, 1, 3, grpcFramed("")), h2(6, 0, 0, "12345678"), h2(1, 5, 5, "\x82\x04\x02/k")),
+		down(h2(4, 0, 0, ""), h2(1, 5, 3, "\x88"), h2(1, 4, 1, "\x88"), h2(0, 0, 1, grpcFramed("1")), h2(1, 5, 1, "")),
+	}, want: []string{"[KV/Txn] (12 bytes) -> 6 bytes, condition failed", "[KV/Txn] (5 bytes) -> no message", "[GET /k]"}},
+	{name: "gRPC message in several frames", turns: []turn{
+		up(http2Preface, h2(1, 0, 1, "\x83"), h2(9, 4, 1, literalField(":path", "/etcdserverpb.KV/Txn")), h2(0, 0, 1, "\x00"+be32(2)), h2(0, 9, 1, "\x01ab\x00")),
+		down(h2(1, 4, 1, "\x88"), h2(0, 0, 1, "\x00"+be32(4)+"\x0a\x00"), h2(0, 0, 1, "\x10\x01")),
+	}, want: []string{"[KV/Txn] (7 bytes) -> 9 bytes"}},
 	{name: "memcached", byWrites: true, turns: []turn{up("get k\r\n"), down("END\r\n")}, want: []string{"[write] 7 bytes -> 5 bytes"}},
 	{name: "server first", byWrites: true, turns: []turn{down("220 hi\r\n"), up("AUTH ", secret, "\r\n")}, want: []string{"[write] 14 bytes"}},
 	{name: "like the beginning of HTTP", byWrites: true, turns: []turn{up("GET k"), down("vv"), up("!")}, want: []string{"[write] 6 bytes"}},

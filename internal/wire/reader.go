@@ -1,9 +1,6 @@
 package wire
 
-import (
-	"bytes"
-	"encoding/binary"
-)
+import "bytes"
 
 // reader reads the fields of a message. Past its end they are zero.
 type reader []byte
@@ -33,13 +30,6 @@ func (b *reader) little(n int) uint64 {
 	for i, digit := range b.bytes(n) {
 		v |= uint64(digit) << (8 * i)
 	}
-	return v
-}
-
-// varint reads an integer in base 128.
-func (b *reader) varint() uint64 {
-	v, n := binary.Uvarint(*b)
-	b.bytes(n)
 	return v
 }
 

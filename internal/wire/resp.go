@@ -25,6 +25,7 @@ type resp struct {
 	private    bool // the reply to the next EXEC includes one that is not shown
 	subscribed bool // in RESP2, arrays may be published messages
 	confirming int  // further confirmations of the last answered (un)subscription
+	up, down   respScan
 }
 
 func (*resp) name() string { return "resp" }
@@ -38,46 +39,80 @@ type respValue struct {
 	items []respValue
 }
 
-// readRESP returns the value at the beginning of b and its size, or incomplete or invalid.
-func readRESP(b []byte, depth int) (respValue, int) {
+// respHead is the beginning of a value. That of a scalar is all of it.
+type respHead struct {
+	kind  byte
+	text  []byte
+	items int // how many values follow as its parts
+}
+
+// readRESPHead returns the head at the beginning of b and its size, or incomplete or invalid.
+func readRESPHead(b []byte) (h respHead, size int) {
 	if len(b) == 0 {
-		return respValue{}, incomplete
+		return h, incomplete
 	}
-	v := respValue{kind: b[0]}
-	if depth > maxDepth || strings.IndexByte("+-:_#,($!=*~>%|", b[0]) < 0 {
-		return v, invalid
-	}
-	at := bytes.IndexByte(b, '\n') + 1
-	if at == 0 {
-		return v, incomplete
-	}
-	head := strings.TrimSuffix(string(b[1:at-1]), "\r")
-	if strings.IndexByte("+-:_#,(", v.kind) >= 0 {
-		v.text = head
-		return v, at
-	}
-	n, err := strconv.Atoi(head)
+	h.kind, size = b[0], bytes.IndexByte(b, '\n')+1
 	switch {
-	case err != nil || n < -1 || n > maxMessage:
-		return v, invalid
+	case strings.IndexByte("+-:_#,($!=*~>%|", h.kind) < 0, size == 0 && len(b) > maxHeld:
+		return h, invalid
+	case size == 0:
+		return h, incomplete
+	}
+	first := bytes.TrimSuffix(b[1:size-1], []byte("\r"))
+	if strings.IndexByte("+-:_#,(", h.kind) >= 0 {
+		h.text = first
+		return h, size
+	}
+	n, err := strconv.Atoi(string(first))
+	switch {
+	case err != nil || n < -1 || n >= maxMessage:
+		return h, invalid
 	case n == -1:
-		return respValue{kind: '_'}, at
-	case v.kind == '$' || v.kind == '!' || v.kind == '=':
-		if len(b) < at+n+len("\r\n") {
-			return v, incomplete
+		h.kind = '_'
+	case h.kind == '$' || h.kind == '!' || h.kind == '=':
+		end := size + n + len("\r\n")
+		if len(b) < end {
+			return h, incomplete
 		}
-		if string(b[at+n:at+n+len("\r\n")]) != "\r\n" {
-			return v, invalid
+		if string(b[size+n:end]) != "\r\n" {
+			return h, invalid
 		}
-		v.text = string(b[at : at+n])
-		return v, at + n + len("\r\n")
-	case v.kind == '%':
-		n *= 2
-	case v.kind == '|': // attributes, followed by the value that they describe
-		n = 2*n + 1
+		h.text, size = b[size:size+n], end
+	case h.kind == '%':
+		h.items = 2 * n
+	case h.kind == '|': // attributes, followed by the value that they describe
+		h.items = 2*n + 1
+	default:
+		h.items = n
+	}
+	return h, size
+}
+
+// respScan remembers how much of a value has arrived, so that a long one is not parsed again at each read.
+type respScan struct{ size, missing int }
+
+// read returns the value at the beginning of b and its size, or incomplete or invalid.
+func (s *respScan) read(b []byte) (respValue, int) {
+	for s.missing = max(1, s.missing); s.missing > 0; {
+		h, size := readRESPHead(b[s.size:])
+		if size <= 0 {
+			return respValue{}, size
+		}
+		s.size, s.missing = s.size+size, s.missing-1+h.items
+	}
+	*s = respScan{}
+	return readRESP(b, 0)
+}
+
+// readRESP returns the value at the beginning of b, which must have all of it, and its size or invalid.
+func readRESP(b []byte, depth int) (respValue, int) {
+	h, at := readRESPHead(b)
+	v := respValue{kind: h.kind, text: string(h.text)}
+	if depth > maxDepth {
+		return v, invalid
 	}
 	var item respValue
-	for range n {
+	for range h.items {
 		var size int
 		item, size = readRESP(b[at:], depth+1)
 		if size <= 0 {
@@ -115,18 +150,18 @@ func (v respValue) String() string {
 }
 
 // readCommand returns the words of the command at the beginning of b, and its size.
-func readCommand(b []byte) (args []string, size int) {
+func (d *resp) readCommand(b []byte) (args []string, size int) {
 	if b[0] != '*' {
 		inline, _, complete := bytes.Cut(b, []byte("\n"))
 		switch {
-		case bytes.ContainsFunc(inline, func(r rune) bool { return r < ' ' && r != '\r' && r != '\t' }):
+		case len(inline) > maxHeld, bytes.ContainsFunc(inline, func(r rune) bool { return r < ' ' && r != '\r' && r != '\t' }):
 			return nil, invalid
 		case !complete:
 			return nil, incomplete
 		}
 		return strings.Fields(string(inline)), len(inline) + 1
 	}
-	v, size := readRESP(b, 0)
+	v, size := d.up.read(b)
 	for _, item := range v.items {
 		args = append(args, item.text)
 	}
@@ -134,12 +169,13 @@ func readCommand(b []byte) (args []string, size int) {
 }
 
 func (d *resp) fromClient(c *Conn, b []byte) message {
-	args, size := readCommand(b)
+	args, size := d.readCommand(b)
 	if size <= 0 || len(args) == 0 {
 		return message{size: size}
 	}
 	r := command(args)
 	if r.Op == "CLIENT REPLY" { // from here on, commands may have no reply
+		c.giveUp(opaque{}, "has switched replies off with CLIENT REPLY")
 		return message{size: invalid}
 	}
 	if !d.multi || r.Op == "EXEC" { // until then, the server only queues the commands
@@ -263,7 +299,7 @@ func expiry(op string, args []string) time.Duration {
 var privateReplies = []string{"AUTH", "HELLO", "CLIENT", "ECHO", "INFO", "COMMAND", "CONFIG", "ACL", "SENTINEL", "MIGRATE", "FUNCTION"}
 
 func (d *resp) fromServer(c *Conn, b []byte) message {
-	v, size := readRESP(b, 0)
+	v, size := d.down.read(b)
 	if size <= 0 || d.unsolicited(c, v) || len(c.pending) == 0 {
 		return message{size: size}
 	}
@@ -291,16 +327,17 @@ func (d *resp) fromServer(c *Conn, b []byte) message {
 func (d *resp) followMulti(c *Conn, v respValue) {
 	switch op := c.pending[0].op; {
 	case op == "EXEC" || op == "DISCARD" || op == "RESET":
-		results := make([]string, len(v.items))
-		for i, item := range v.items {
-			results[i] = "OK"
+		for i, id := range c.transaction.writes[:min(len(v.items), len(c.transaction.writes))] {
+			result := "OK"
 			if !d.private {
-				results[i] = item.String()
+				result = v.items[i].String()
 			}
+			c.log.update(id, func(r *Request) { r.result = result })
 		}
-		c.endTransaction(v.kind == '*', results)
+		c.transaction.doomed = v.kind != '*'
+		c.transaction.end(c.log, 0)
 	case v.kind == '+' && v.text == queued:
-		c.enlist(c.pending[0].id)
+		c.transaction.enlist(c.log, c.pending[0].id)
 	}
 }
 
@@ -325,11 +362,22 @@ func (d *resp) unsolicited(c *Conn, v respValue) bool {
 	return false
 }
 
-func (*resp) conflicts(string, any) bool { return true }
+// Redis serves some commands even while a script is busy, or while it loads its data. COMMAND INFO gives them the
+// flags allow_busy and loading.
+var (
+	respWhileBusy    = strings.Fields("AUTH HELLO QUIT RESET MULTI DISCARD WATCH UNWATCH")
+	respWhileLoading = append(strings.Fields(`EXEC TIME ROLE CONFIG ACL INFO COMMAND CLIENT SELECT ECHO READONLY READWRITE LASTSAVE
+		PUBLISH SPUBLISH PUBSUB SUBSCRIBE PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE`), respWhileBusy...)
+)
 
-func (*resp) reject(_ *Conn, i int, conflict bool) (reply []byte, text string) {
+func (*resp) conflicts(op string, _ any) bool {
+	name, _, _ := strings.Cut(op, " ")
+	return !slices.Contains(respWhileLoading, name)
+}
+
+func (*resp) reject(c *Conn, i int, conflict bool) (reply []byte, text string) {
 	const busy = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
-	if i > 0 {
+	if i > 0 || slices.Contains(respWhileBusy, c.pending[i].op) {
 		return nil, ""
 	}
 	if conflict { // Redis has no contention, and this is its other error that clients retry

@@ -6,12 +6,29 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // statement is SQL with the text of its parameters.
-type statement struct{ sql, parameters string }
+type statement struct {
+	sql, parameters string
+	commands        []sqlCommand
+}
+
+// maxSQL bounds the work for a statement. Only its data can make one longer.
+const maxSQL = 256 << 10
+
+// abridge returns sql without its middle if it is too long. Both ends stay, since they may control a transaction.
+func abridge(sql string) string {
+	if len(sql) <= maxSQL {
+		return sql
+	}
+	head, tail := sql[:maxSQL/2], sql[len(sql)-maxSQL/2:]
+	if strings.Count(sql[len(head):len(sql)-len(tail)], "'")%2 != 0 { // or strings and the rest would change places
+		head += "'"
+	}
+	return head + tail
+}
 
 var sqlComment = regexp.MustCompile(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
 
@@ -25,30 +42,14 @@ func plainSQL(sql string) string {
 	})), "; ")
 }
 
-// setupVerbs begin the statements that only set up a session.
-var setupVerbs = []string{"", "SET", "SHOW", "RESET", "DEALLOCATE", "USE"}
-
-// dataVerbs begin the statements that can conflict with another transaction.
-var dataVerbs = []string{"SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "REPLACE", "WITH", "CALL"}
-
 // sqlRequest describes statements that are sent together. It is named after the first that does more
 // than to set up the session or to begin a transaction.
 func sqlRequest(executed []statement) Request {
 	var texts, glosses []string
-	var op, begin, setup string
+	var commands []sqlCommand
 	for _, s := range executed {
 		sql := plainSQL(s.sql)
-		for part := range strings.SplitSeq(strings.ToUpper(sql), ";") {
-			part = strings.TrimLeft(part, " (")
-			switch verb := sqlVerb(part); {
-			case verb == "BEGIN" || verb == "START":
-				begin = verb
-			case part == "SELECT 1" || slices.Contains(setupVerbs, verb):
-				setup = cmp.Or(setup, verb)
-			default:
-				op = cmp.Or(op, verb)
-			}
-		}
+		commands = append(commands, s.commands...)
 		limit := maxLine
 		if s.parameters != "" {
 			limit = maxPart
@@ -57,8 +58,16 @@ func sqlRequest(executed []statement) Request {
 		glosses = append(glosses, words(cutMiddle(tidy(sql, maxScanned), maxGloss-maxLine), labeled("with ", s.parameters)))
 	}
 	text := cmp.Or(strings.Join(texts, "; "), "ping")
-	r := Request{Op: cmp.Or(op, begin, setup, "ping"), Text: text, Background: op == "" && begin == ""}
-	r.Class = sqlClass(executed)
+	op := mainCommand(commands).verb()
+	r := Request{Op: op, Text: text, Class: sqlClass(commands)}
+	if i := slices.IndexFunc(commands, sqlCommand.begins); op == "" && i >= 0 {
+		r.Op = commands[i].verb()
+	} else if op == "" {
+		r.Op, r.Background = "ping", true
+		if len(commands) > 0 {
+			r.Op = cmp.Or(commands[0].verb(), r.Op)
+		}
+	}
 	if !slices.Equal(glosses, texts) { // what tells two statements apart may be in the middle
 		r.Gloss = strings.Join(glosses, "; ")
 	}
@@ -81,16 +90,8 @@ func sqlRequest(executed []statement) Request {
 	return r
 }
 
-// sqlVerb returns the first word of a statement in upper case.
-func sqlVerb(sql string) string {
-	return sql[:len(sql)-len(strings.TrimLeft(sql, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"))]
-}
-
 // endVerbs begin the statements that end a transaction.
 var endVerbs = []string{"COMMIT", "END", "ROLLBACK"}
-
-// writeVerbs begin the statements that change rows.
-var writeVerbs = []string{"INSERT", "UPDATE", "DELETE", "MERGE", "REPLACE"}
 
 // The replies by which statements are refused.
 var (
@@ -144,19 +145,6 @@ func (s statement) deletion() *Deletion {
 		d.Keys = append(d.Keys, value[1]+value[2])
 	}
 	return d
-}
-
-// followTransaction notes what the reply to the oldest request means for a transaction, which is open afterwards or not.
-func followTransaction(c *Conn, open bool, reply string) {
-	id := c.pending[0].id
-	c.writing = open && (c.writing || id > 0 && c.log.Get(id).Class == fault.Writes)
-	switch request := c.pending[0]; {
-	case !open:
-		aborted := request.op == "ROLLBACK" || rolledBack.MatchString(reply) || errorReply.MatchString(reply)
-		c.endTransaction(!aborted, nil)
-	case slices.Contains(writeVerbs, request.op):
-		c.enlist(request.id)
-	}
 }
 
 // cutMiddle is like cut, but keeps the end, where a statement has its condition.

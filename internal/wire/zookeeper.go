@@ -2,7 +2,6 @@ package wire
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"regexp"
 	"slices"
@@ -21,8 +20,6 @@ const (
 	zkRequestHead = 8  // an xid and an operation
 	zkReplyHead   = 16 // an xid, a zxid and an error
 	zkAnyVersion  = -1
-	// zkOperationTimeout is an error after which Curator and kazoo retry on the same connection.
-	zkOperationTimeout = -7
 )
 
 // zkOps has the names of ZooDefs.OpCode. The variants of an operation have one name.
@@ -42,7 +39,7 @@ const (
 
 // zkErrors has the names of KeeperException.Code.
 var zkErrors = map[int64]string{
-	-2: "RuntimeInconsistency", -4: "ConnectionLoss", -6: "Unimplemented", zkOperationTimeout: "OperationTimeout",
+	-2: "RuntimeInconsistency", -4: "ConnectionLoss", -6: "Unimplemented", -7: "OperationTimeout",
 	-8: "BadArguments", -101: "NoNode", -102: "NoAuth", -103: "BadVersion", -108: "NoChildrenForEphemerals",
 	-110: "NodeExists", -111: "NotEmpty", -112: "SessionExpired", -115: "AuthFailed", -118: "SessionMoved",
 	-121: "NoWatcher",
@@ -55,6 +52,8 @@ var zkModes = map[int64]string{
 
 // zooKeeper decodes ZooKeeper's client protocol, whose records are defined in zookeeper.jute. After
 // the handshake, a reply has the xid of its request. That of a notification matches none.
+//
+// No error is injected. With its default settings, a server in trouble closes the connection instead of answering.
 type zooKeeper struct{ connecting, connected bool }
 
 func (*zooKeeper) name() string { return "zookeeper" }
@@ -240,14 +239,4 @@ func zkReply(op string, b *reader) string {
 func zkStat(b *reader) string {
 	b.bytes(4 * 8) // czxid, mzxid, ctime, mtime
 	return fmt.Sprint("version ", b.int(4))
-}
-
-func (*zooKeeper) reject(c *Conn, i int, _ bool) (reply []byte, text string) {
-	xid, ok := c.pending[i].detail.(int64)
-	if !ok || slices.ContainsFunc(c.pending[:i], func(p call) bool { return p.op != "ping" }) {
-		return nil, ""
-	}
-	// The zxid is 0, which clients ignore.
-	reply, _ = binary.Append(nil, binary.BigEndian, []int32{zkReplyHead, int32(xid), 0, 0, zkOperationTimeout})
-	return reply, zkError(zkOperationTimeout)
 }

@@ -343,7 +343,7 @@
   reports: [https://github.com/cirello-io/pglock/issues/40]
   want: [lock/conflict-reply/lease-dropped]
   warning: true
-  only: [hold/1/conflict-reply]
+  only: [hold/3/conflict-reply]
 
 - id: R22
   library: {adapter: redisson, registry: maven, name: org.redisson:redisson, backend: redis-replica}

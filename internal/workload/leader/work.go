@@ -33,7 +33,7 @@ type classifier struct {
 // withoutFalseWork removes from h the units of work that have turned out not to be work. The method
 // modifies h, and returns the shortened history. A unit is removed in two cases:
 //   - Its request was part of a transaction that was later rolled back. The outcome of the
-//     request has then changed to wire.Refused.
+//     request has then changed to wire.Refused, or to wire.Unknown if its connection has ended without a commit.
 //   - Its request is one of the lock's requests. In the first run such a request can be taken for
 //     work, because only the end of that run shows which requests are the lock's.
 func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request) history.Events {
@@ -41,7 +41,7 @@ func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request)
 	// identify the unit.
 	wrong := map[history.Event]bool{}
 	for _, q := range requests {
-		if q.Outcome() == wire.Refused || c.IsLockRequest(q) {
+		if outcome := q.Outcome(); outcome == wire.Refused || outcome == wire.Unknown || c.IsLockRequest(q) {
 			wrong[history.Event{At: int64(q.Sent), Op: history.OpWork, Client: q.Client}] = true
 		}
 	}
