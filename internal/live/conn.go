@@ -104,6 +104,9 @@ func (c *conn) open() (client, server stream, ok bool) {
 	if !c.roundTrip() || !c.connect() {
 		return nil, nil, false
 	}
+	if c.proxy.config.Protocol == MySQL && c.decoder != nil {
+		return c.openMySQL()
+	}
 	if c.endpoint.tls == nil {
 		return c.client, c.server, true
 	}

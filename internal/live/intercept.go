@@ -17,6 +17,8 @@ const (
 	HTTP1 Protocol = "http/1.1"
 	NATS  Protocol = "nats"
 	TLS   Protocol = "tls" // any encrypted protocol
+	// MySQL is only for a temporary server, because the proxy does not verify its certificate.
+	MySQL Protocol = "mysql"
 )
 
 // Repeats reports whether a proxy can deliver a request of the protocol twice.

@@ -81,6 +81,11 @@ func (c *conn) handshake(t *Termination) (client, server stream, ok bool) {
 	if err == nil {
 		return tlsStream{front, c.client}, tlsStream{upstream, c.server}, true
 	}
+	return c.refuse()
+}
+
+// refuse resets a connection that could not be opened, and returns what open then does.
+func (c *conn) refuse() (client, server stream, ok bool) {
 	c.proxy.mu.Lock()
 	defer c.proxy.mu.Unlock()
 	c.reset()

@@ -32,7 +32,7 @@ func All() []backend.Kind {
 		onServer("etcd", "", "etcd"),
 		onServer("mongodb", "", "MongoDB"),
 		forLibraries("zookeeper", "", "ZooKeeper, with sessions from 200ms"),
-		forLibraries("mariadb", "", "MariaDB, for MySQL clients"),
+		forLibraries("mariadb", backend.MySQL, "MariaDB, for MySQL clients"),
 		forLibraries("consul", backend.HTTP, "Consul, with sessions from 100ms"),
 		forLibraries("s3", backend.HTTP, "the S3 gateway of SeaweedFS"),
 		redisQuorumKind, redisReplicaKind, natsClusterKind,

@@ -63,7 +63,7 @@ type Kind struct {
 	// OneRecord means that the store keeps all locks in one record, so that writes to different
 	// locks conflict with each other.
 	OneRecord bool
-	// Protocol is the server's wire protocol: [HTTP], [NATS], [TLS], or empty for any other.
+	// Protocol is the server's wire protocol: [HTTP], [NATS], [TLS], [MySQL], or empty for any other.
 	//
 	// The protocol matters if a subject connects by itself, because some faults then need a proxy
 	// that understands the subject's requests. The proxy can deliver a request twice only in HTTP
@@ -102,9 +102,10 @@ func StandsFor(name string) string {
 
 // Values of Kind.Protocol.
 const (
-	HTTP = live.HTTP1
-	NATS = live.NATS
-	TLS  = live.TLS
+	HTTP  = live.HTTP1
+	NATS  = live.NATS
+	TLS   = live.TLS
+	MySQL = live.MySQL
 )
 
 // InProcessFaults is the value of Kind.Faults for a store without a network. There is no proxy for

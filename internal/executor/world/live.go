@@ -182,8 +182,9 @@ func (l *Live) addProxies(s *slot) error {
 	} else {
 		s.faults.LogTo(l.log, s.index)
 	}
-	// A race may have any fault, and its proxies report no such errors.
-	if config.Race != nil {
+	// A race may have any fault, and its proxies report no such errors. Nor do those for MySQL, which must know
+	// that they may decrypt.
+	if config.Race != nil || l.server.kind.Protocol == backend.MySQL {
 		config.Protocol = l.server.kind.Protocol
 	}
 	if l.tracesFiles() {

@@ -82,7 +82,7 @@ func TestPostgresConflict(t *testing.T) {
 				defer conn.Close(ctx)
 				exec := func(sql string, args ...any) error { _, err := conn.Exec(ctx, sql, args...); return err }
 				attempt := func() error {
-					return errors.Join(exec("BEGIN"), exec("UPDATE t SET n = n + 1"), exec("INSERT INTO t VALUES ($1)", 10), exec("COMMIT"))
+					return errors.Join(exec("BEGIN ISOLATION LEVEL SERIALIZABLE"), exec("UPDATE t SET n = n + 1"), exec("INSERT INTO t VALUES ($1)", 10), exec("COMMIT"))
 				}
 				must(t, exec("CREATE TEMPORARY TABLE t AS SELECT 0 AS n"))
 				end, err := targets.Inject(fault.Fault{Effect: fault.ConflictReply, Op: op, Nth: 1}, nil)
@@ -110,7 +110,7 @@ func logged(t *testing.T, name string) (*backend.Connection, *wire.Log, *live.Pr
 	}
 	opened, start := open(t, k), time.Now()
 	log := wire.NewLog(func() time.Duration { return time.Since(start) }, nil)
-	p, err := live.NewProxy(opened.Address(0), live.ProxyConfig{Name: "c0", Chooser: live.NewSyncChooser(sim.NewRandom(1)), Log: log})
+	p, err := live.NewProxy(opened.Address(0), live.ProxyConfig{Name: "c0", Chooser: live.NewSyncChooser(sim.NewRandom(1)), Log: log, Protocol: k.Protocol})
 	if err != nil {
 		t.Fatal(err)
 	}
