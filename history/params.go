@@ -109,6 +109,9 @@ type Params struct {
 	// LaterTakeover means that another replica took over when this probe was played again. So the standby may
 	// not have been ready in this run, and it is only a warning that nobody worked.
 	LaterTakeover bool `json:"later_takeover,omitzero"`
+	// Unreadable is set if an application's work is seen in its requests, and some of those could not be read. It
+	// says why, as in "a connection of c0 is encrypted with TLS". Such a probe never passes, and missing work is no finding.
+	Unreadable string `json:"unreadable,omitzero"`
 	// FastForward is set if the run skipped the time in which all its programs slept. All times are then those of the
 	// programs. The checker does not use the field.
 	FastForward bool `json:"fast_forward,omitzero"`

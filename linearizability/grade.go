@@ -45,6 +45,8 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 	case v.Verdict == verdict.Violation:
 	case t.InterruptedAt > 0:
 		v.Vacuous = interrupted
+	case t.Unreadable != "":
+		v.Vacuous = unseen + t.Unreadable
 	case t.IsProbe():
 		// A probe may pass although no safety property had a chance to fail, because other probes test
 		// those. But it must not pass if it skipped a step, or never saw a grant or any work.
@@ -61,6 +63,9 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 		v.Verdict = verdict.Unknown
 	}
 }
+
+// unseen precedes history.Params.Unreadable in a verdict.
+const unseen = "work may have gone unseen, because "
 
 // These are the details of a property that was not checked.
 const (
@@ -85,6 +90,10 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		strict := t.Strictly(ctx)
 		for _, s := range firstOfEachKind(rule.Apply(strict)) {
 			s = tolerate(ctx, t, rule, strict, s)
+			// The work that was seen has happened, and so have the exits. Any other symptom may rest on missing work.
+			if t.Unreadable != "" && property.Class != verdict.Safety && property.Name != verdict.Termination {
+				s.Undecided, s.Detail = true, s.Detail+", but "+unseen+t.Unreadable
+			}
 			if s.Violates() && rule.Promise == "" {
 				s.Declare = missingDeclaration(ctx, t, rule, s)
 			}

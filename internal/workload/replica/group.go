@@ -115,7 +115,13 @@ func (g *Group) Stop(why error) { g.stopped = cmp.Or(g.stopped, why) }
 // Failure returns a set-up error whose message ends with the last output of r and of the load, to
 // help the user find the mistake.
 func (g *Group) Failure(r *Replica, format string, args ...any) error {
-	return setupError("%s%s%s", fmt.Sprintf(format, args...),
+	var hint string
+	if log := g.d.World().Requests(); log != nil {
+		if why := whyUnreadable(log.Since(0)); why != "" {
+			hint = "; its requests cannot all be seen, because " + why
+		}
+	}
+	return setupError("%s%s%s%s", fmt.Sprintf(format, args...), hint,
 		lastOutput("program", r.process.Load()), lastOutput("command", g.commandProcess.Load()))
 }
 

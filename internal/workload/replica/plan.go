@@ -253,6 +253,7 @@ func Recheck(r *executor.Result, m history.Profile, params func(scenario.Scenari
 	r.Params = params(r.Scenario)
 	r.Params.End, r.Params.Stalls = observed.End, observed.Stalls
 	r.Params.InterruptedAt, r.Params.LaterTakeover = observed.InterruptedAt, observed.LaterTakeover
+	r.Params.Unreadable = observed.Unreadable
 	workload.Judge(context.Background(), r)
 }
 

@@ -221,6 +221,8 @@ func (g *Group) record() (*executor.Result, error) {
 		}
 	}
 	c := g.hooks.Classifier
+	worked := slices.ContainsFunc(g.replicas, func(r *Replica) bool { return r.Status().Progress > 0 })
+	unread := c.unreadWork(r.Requests, worked)
 	// A story needs the reply by which a replica that connects again learns that its session has expired.
 	failsAnew := wire.NewErrors(r.Requests, r.FirstFault())
 	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool {
@@ -233,20 +235,20 @@ func (g *Group) record() (*executor.Result, error) {
 	p := g.paramsOf(r.Scenario)
 	p.End = r.Params.End
 	p.Stalls = r.Params.Stalls
+	p.Unreadable = unread
 	r.Params = p
 	r.Counters.Wall = p.End
 
 	// If the probe did not test what it was meant to, say so, so that it does not count as a pass.
-	worked := func(r *Replica) bool { return r.Status().Progress > 0 }
 	switch {
 	case slow:
-		if !slices.ContainsFunc(g.replicas, worked) {
+		if !worked {
 			r.History = nil // no replica has worked, so there is nothing to check
 		}
 		r.History = append(r.History, history.Event{
 			At: int64(p.End), Op: history.OpSkip, Phase: history.Info, Detail: ErrSlowStart.Error(),
 		})
-	case g.probe.HasFault() && !g.fired.Load():
+	case g.probe.HasFault() && !g.fired.Load() && unread == "":
 		r.Outcome.Status = executor.ProbeNotReached
 	default:
 		g.hooks.Assess(r)
