@@ -430,7 +430,7 @@ func TestRejectInGRPC(t *testing.T) {
 func TestErrorsOfEtcd(t *testing.T) {
 	for method, want := range map[string]string{
 		"KV/Put": "error etcdserver: too many requests", "Lease/LeaseGrant": "error etcdserver: too many requests",
-		"KV/Range": "error etcdserver: request timed out", "Lease/LeaseKeepAlive": "error etcdserver: request timed out", "Watch/Watch": "",
+		"KV/Range": "error etcdserver: request timed out", "Lease/LeaseKeepAlive": "error etcdserver: no leader", "Watch/Watch": "",
 	} {
 		s := newSession(down(h2(4, 0, 0, "")), callEtcd(method, "", "")[0])
 		if _, ok := s.Reject(1); s.log.Get(1).Reply != want || ok != (want != "") {

@@ -42,7 +42,7 @@ func (p *grpcPartial) take() (data []byte) {
 // etcdError returns the status code and the message of an error that a request can get from a server in trouble, or "".
 //
 // etcd says "too many requests" only if its log is too far ahead of its state, and only to what would add to that log.
-// A read or a renewal waits for the leader instead, and times out. A watch waits for ever, unless it asks not to.
+// Without a leader, a read times out and a renewal fails. A watch goes on, unless it has asked for an error.
 func etcdError(method string, class fault.Class, needsLeader bool) (code, description string) {
 	const resourceExhausted, unavailable = "8", "14"
 	switch service, _, _ := strings.Cut(method, "/"); {
@@ -50,10 +50,10 @@ func etcdError(method string, class fault.Class, needsLeader bool) (code, descri
 		return resourceExhausted, "too many requests"
 	case method == "Lease/LeaseGrant", class == fault.Writes && method != "Lease/LeaseKeepAlive":
 		return resourceExhausted, "etcdserver: too many requests"
+	case needsLeader, service == "Lease":
+		return unavailable, "etcdserver: no leader"
 	case class != fault.Waits:
 		return unavailable, "etcdserver: request timed out"
-	case needsLeader:
-		return unavailable, "etcdserver: no leader"
 	}
 	return "", ""
 }
