@@ -124,7 +124,8 @@ func (e *engine) chooseStory(g *group) {
 	// What has shown by chance without a fault, some fault probably makes certain.
 	byChance := slices.ContainsFunc(unreliable, func(f *failure) bool { return !f.blamed.HasFault() })
 	g.next = least(g.members, func(f *failure) []int {
-		return append([]int{rank(f.unreliable()), rank(f.guessed()), rank(f.blamed.HasFault() != byChance)}, detours(f)...)
+		burst := f.entry.lane == workload.AloneLane // its story is long, and depends on exact timing
+		return append([]int{rank(f.unreliable()), rank(f.guessed()), rank(burst), rank(f.blamed.HasFault() != byChance)}, detours(f)...)
 	})
 	if len(unreliable) >= maxUnreliable {
 		g.next = unreliable[0]
@@ -160,7 +161,7 @@ func (e *engine) failingPart(f *failure) *failure {
 // failingCalls returns the simplest failure that needs no fault and no unusual call that f lacks, or nil. Its run must
 // show all that the run of f does, and it must be as reliable, or else the rest of the probe of f matters.
 func (e *engine) failingCalls(f *failure) *failure {
-	if f.origin.Request == workload.ClockReading && f.cause().Title("") == "" {
+	if f.origin.Request == workload.ClockReading && !isLiveness(f.run(), f.symptom) && f.cause().Title("") == "" {
 		return nil // only the requests could show that the clock plays no part
 	}
 	lacks := func(feature string) bool { return !slices.Contains(f.entry.calls.Features(), feature) }

@@ -2,8 +2,25 @@ package explore_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
+
+// natslock reads and then writes, which a delay, a burst and a takeover all show.
+func TestRaceOfTwoAcquiresIsOneFinding(t *testing.T) {
+	s := run(t, builtIn(t, "natslock"), watchable, only("acquire/2/delay-request", "burst", "takeover-burst"))
+	if f := s.Findings[0]; f.Run.Scenario.Probe.Name() != "acquire/2/delay-request" || len(f.Probes) < 3 {
+		t.Errorf("the story is of %s, and %d probes belong to it", f.Run.Scenario.Probe.Name(), len(f.Probes))
+	}
+}
+
+// The holder is cut off too, but has done nothing wrong.
+func TestEarlyTakeoverIsNotBlamedOnTheHolder(t *testing.T) {
+	f := run(t, builtIn(t, "early-takeover"), watchable, only("hold/0/partition")).Findings[0]
+	if !strings.HasSuffix(f.Title, "the lock is taken while its lease is running") || f.Advice != "" {
+		t.Errorf("%s. %s", f.Title, f.Advice)
+	}
+}
 
 func TestTitlesSayWhatTheRequestsShow(t *testing.T) {
 	for _, c := range []struct {

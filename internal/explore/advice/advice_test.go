@@ -209,3 +209,26 @@ func TestLostTaskIsNotBlamedOnTheTTL(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// The release cancels a renewal, which still arrives, and changes the revision that the release names.
+func TestRenewalOvertakesRelease(t *testing.T) {
+	call := func(at time.Duration, op history.Op, phase history.Phase) history.Event {
+		return history.Event{At: int64(at), Op: op, Phase: phase, Lock: "a", Grant: 1}
+	}
+	write := func(method string, sent, delivered time.Duration, reply string) wire.Request {
+		q := wire.StoreCall(0, method, "a", "1", nil)
+		q.Sent, q.Delivered, q.Reply = sent, delivered, reply
+		return q
+	}
+	for arrives, want := range map[time.Duration]bool{9 * ms: false, 11 * ms: true} {
+		r := &executor.Result{Params: history.Params{Kind: history.KindLibrary, TTL: time.Second, Profile: &history.Profile{Renewed: true}}}
+		r.History = history.Events{
+			call(1*ms, history.OpAcquire, history.OK), call(10*ms, history.OpRelease, history.Invoke), call(14*ms, history.OpRelease, history.Info),
+		}
+		r.Requests = []wire.Request{write("CompareAndSwap", 8*ms, arrives, "revision 2"), write("Delete", 12*ms, 13*ms, "conflict")}
+		got := For(r, verdict.Symptom{Kind: verdict.CallFails, Lock: "a", At: 14 * ms}).Title("A call fails")
+		if strings.HasPrefix(got, "A renewal overtakes the release") != want {
+			t.Errorf("if the renewal arrives at %s: %q", arrives, got)
+		}
+	}
+}

@@ -43,6 +43,10 @@ var ofLibraries = []piece{
 	{kinds{verdict.Stuck}, crashInAcquire, "Whatever an acquire writes must get its expiry in the same request."},
 	{kinds{verdict.Stuck, verdict.RequestsContinue}, renewsAfterFailedRelease, "Stop the renewals whether the release succeeds or not."},
 	{kinds{verdict.Stuck, verdict.Blocked}, acquireCutShort, "Find out what the server has applied, and then use it or undo it."},
+	{
+		append(kinds{verdict.CallFails}, staysHeld...), overtakesRelease,
+		"Before the release, wait for the reply to a renewal that has been sent. Canceling it does not take it back.",
+	},
 	{staysHeld, writesAfterEnd, ""},
 	{staysHeld, releaseWritesNothing, ""},
 
@@ -152,8 +156,12 @@ func ownReleaseLate(x *scene) Cause {
 
 func otherReleaseLate(x *scene) Cause {
 	h, release, ok := x.lateRelease()
+	title := "A late release removes the next holder's lock"
+	if h.Mode == history.Shared && release.Mode == history.Shared {
+		title = "One reader's release frees the lock of another"
+	}
 	return sayIf(ok, "c%d's release took effect after c%d had got the lock.", release.Client, h.Client).
-		titled(script.Releasing, "A late release removes the next holder's lock")
+		titled(script.Releasing, "%s", title)
 }
 
 // overtaken returns the holds of an overlap, and the fault that held up the acquire of the second until the first had begun.
@@ -185,7 +193,8 @@ func acquiresRace(x *scene) Cause {
 	a, b := x.acquireOf(first), x.acquireOf(second)
 	released := slices.ContainsFunc(x.calls, func(c span) bool { return c.Op == history.OpRelease && c.to > min(a.from, b.from) })
 	raced := a.Op == history.OpAcquire && b.has(first.from) && second.from-first.from < x.ttl/4
-	return sayIf(raced && !released && len(x.faults) == 0 && first.Client != second.Client,
+	checkedTooSoon := x.restsOnOldRead(first, second) || x.restsOnOldRead(second, first)
+	return sayIf((raced && !released && len(x.faults) == 0 || checkedTooSoon) && first.Client != second.Client,
 		"The acquires of c%d and c%d ran at the same time.", first.Client, second.Client).
 		titled(script.Acquiring, "Two acquires at the same time both take the lock")
 }
@@ -225,7 +234,8 @@ func holdsWhileCutOff(x *scene) Cause {
 	f, hit := last(x.faults, func(f span) bool {
 		return f.hits(h.Client) && f.cutsOff(h.Client) && !f.Fault.Effect.Info().OnMessage()
 	})
-	return sayIf(ok && hit && x.renews() && h.has(f.from) && min(f.to, h.to)-f.from > x.ttl/2 && x.rivalGranted(h, f),
+	_, running := x.lastWrite(h)
+	return sayIf(ok && hit && !(running && x.Kind == verdict.TwoHolders) && x.renews() && h.has(f.from) && min(f.to, h.to)-f.from > x.ttl/2 && x.rivalGranted(h, f),
 		"c%d still relied on its lease after it had been cut off for long enough to lose it.", h.Client).
 		because("the holder relies on its lease while the server is silent")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // writes returns the writes of a client that are known to have taken effect after from, and until to. It leaves out
@@ -122,6 +123,19 @@ func (x *scene) intruder() (first wire.Request, found bool) {
 	return first, found
 }
 
+// restsOnOldRead reports whether the acquire of other wrote the lock between the last read and the write with which h was acquired.
+func (x *scene) restsOnOldRead(h, other span) bool {
+	own, others := x.writes(h.Client, x.asked(h), h.from), x.writes(other.Client, x.asked(other), other.from)
+	if h.Op != history.OpAcquire || other.Op != history.OpAcquire || len(own) == 0 || len(others) == 0 {
+		return false
+	}
+	write, between := own[len(own)-1], others[len(others)-1].TookEffect()
+	read, ok := last(x.run.Requests, func(q wire.Request) bool {
+		return q.Client == h.Client && q.Class == fault.Reads && x.asked(h) <= q.Sent && q.Sent < write.Sent
+	})
+	return ok && read.Delivered <= between && between <= write.TookEffect() && write.TookEffect()-between < x.ttl/2
+}
+
 func intrudes(x *scene) Cause {
 	h, _ := x.undisturbedHold()
 	q, ok := x.intruder()
@@ -148,6 +162,13 @@ func intrudes(x *scene) Cause {
 		titled(request, "%s %s %s lock", one(name), verb, whose)
 }
 
+// lastWrite returns when the last write of h took effect, or 0, and whether that lease was certainly running at the symptom.
+func (x *scene) lastWrite(h span) (at time.Duration, running bool) {
+	end := min(h.to, x.At)
+	q, wrote := last(x.writes(h.Client, x.asked(h), end), func(wire.Request) bool { return true })
+	return q.TookEffect(), wrote && end-q.TookEffect() < x.ttl*3/4
+}
+
 // lapses says whether the lease of the harmed holder had run out, going by its last write.
 func lapses(x *scene) Cause {
 	h, second, ok := x.holders()
@@ -157,17 +178,16 @@ func lapses(x *scene) Cause {
 	}
 	seen := sayIf(true, "c%d held the lock.", h.Client)
 	unwritten := func(o span) bool { return o.Op == history.OpAcquire && !x.mayHaveWritten(o.Client, x.asked(o), x.At) }
-	latest, wrote := last(x.writes(h.Client, x.asked(h), end), func(wire.Request) bool { return true })
-	since := latest.TookEffect()
+	since, running := x.lastWrite(h)
 	_, hit := last(x.faults, func(f span) bool {
 		return (f.hits(h.Client) || f.Fault.Target == fault.Store) && f.to > since && f.Fault.Impact() != fault.Skews
 	})
-	switch running := end-since < x.ttl*3/4; {
+	switch {
 	case second.Op == history.OpResume:
 		return seen.because("a lease that has ended becomes valid again")
 	case unwritten(h) || unwritten(second):
 		return seen.because("an acquire succeeds although it has written nothing")
-	case !wrote, running && second.Op != history.OpAcquire:
+	case since == 0, running && second.Op != history.OpAcquire:
 		return Cause{}
 	case running && second.Mode == history.Shared && h.Mode == history.Exclusive:
 		return seen.because("a reader gets in beside the writer")
@@ -217,6 +237,18 @@ func writesAfterEnd(x *scene) Cause {
 		}
 	}
 	return Cause{}
+}
+
+// overtakesRelease finds that the last write of the last release was refused, just after one of the holder's own had taken effect.
+func overtakesRelease(x *scene) Cause {
+	h, _ := last(x.holds, func(span) bool { return true })
+	c, _ := last(x.calls, func(c span) bool { return c.Op == history.OpRelease && c.Grant == h.Grant })
+	q, ok := last(x.run.Requests, func(q wire.Request) bool { return q.Client == c.Client && q.Class == fault.Writes && c.has(q.Sent) })
+	own := x.writes(c.Client, c.from, q.Delivered)
+	renewed := len(own) > 0 && own[len(own)-1].Deletes == nil && x.renews()
+	concerned := x.Kind != verdict.CallFails || x.Client == c.Client && c.has(x.At)
+	return sayIf(ok && q.Outcome() == wire.Refused && renewed && concerned, "A write of c%d took effect during its release.", c.Client).
+		titled(script.Releasing, "A renewal overtakes the release, whose write is then refused")
 }
 
 // releaseWritesNothing finds that the last holder's release has not changed the store, and says why.

@@ -25,7 +25,7 @@ func keyOf(q *wire.Request) requestKey { return requestKey{q.Client, q.Sent, q.T
 
 // findBases sets x.bases, and adds to x.requests the reads that it lacks. all has the requests of the whole run.
 //
-// A write is taken for wrong if it took effect while another client held the lock, or just before. Of each client,
+// A write is taken for wrong if it took effect while the lock was a rival's. Of each client,
 // the last such write that directly follows a read is kept, together with that read.
 func (x *excerpt) findBases(all []wire.Request) {
 	told := map[requestKey]bool{}
@@ -41,8 +41,7 @@ func (x *excerpt) findBases(all []wire.Request) {
 		read := previous[q.Client]
 		previous[q.Client] = q
 		rests := q.Class == fault.Writes && read != nil && read.Class == fault.Reads && read.Answered > 0 && told[keyOf(q)]
-		other := func(s *Span) bool { return s.Client != q.Client }
-		if at := q.TookEffect(); rests && at > 0 && at <= x.to && x.holding.Any(at, min(at+x.slow, x.to), other) {
+		if at := q.TookEffect(); rests && at > 0 && at <= x.to && x.isRivals(q.Client, at) {
 			pairs[q.Client] = [2]*wire.Request{read, q}
 		}
 	}
@@ -55,6 +54,13 @@ func (x *excerpt) findBases(all []wire.Request) {
 			x.requests = slices.Insert(x.requests, i, *read)
 		}
 	}
+}
+
+// isRivals reports whether another client holds the lock at a time or just after it, unless the given one has succeeded it.
+func (x *excerpt) isRivals(client int, at time.Duration) bool {
+	return x.holding.Any(at, min(at+x.slow, x.to), func(rival *Span) bool {
+		return rival.Client != client && !x.holding.Any(at, at, func(own *Span) bool { return own.Client == client && own.From > rival.From })
+	})
 }
 
 // literal matches a word with a quoted value.
