@@ -130,11 +130,11 @@ type Options struct {
 // Failure is what is known about a call that did not succeed.
 type Failure struct {
 	// Held means that an acquire found the lock held by another client.
-	// On the exit of a replica, it means that a held lock can explain the failure.
+	// On the exit of a replica, it means that the process failed as one does that finds the lock held, or that the probe held it back.
 	Held bool `json:"held,omitzero"`
 	// Refused means that the store returned a non-retryable error, such as permission denied.
 	// On the exit of a replica, it means that the store rejected a request of the process for a
-	// reason other than a held lock.
+	// reason other than a held lock. Only earlier versions recorded that.
 	Refused bool `json:"refused,omitzero"`
 	// TimedOut means that the wait limit is the reason for a give-up, or for the end of an acquire.
 	// On the exit of a replica, it means that a request of the process got no reply in time.

@@ -74,14 +74,15 @@ type Work struct {
 	Standby Traffic `json:"standby,omitzero"`
 	// Job reports that a replica exits when it has done its work.
 	Job bool `json:"job,omitempty"`
-	// Once is how long a job worked, if replicas that start later find nothing left to do.
-	// Otherwise it is 0.
-	Once Duration `json:"once,omitzero"`
-	// Parts is how many processes a job with Once needs if they run one after another, as when each does one
-	// batch of a backlog. 0 means 1.
-	Parts int `json:"parts,omitempty"`
+	// Once and Parts are set only in the histories of jobs that earlier versions recorded with the kind
+	// KindLeader. Once is how long the job worked, if later replicas found nothing left to do. Parts is
+	// how many processes that took, with 0 for 1.
+	Once  Duration `json:"once,omitzero"`
+	Parts int      `json:"parts,omitempty"`
 	// FailsIfHeld reports that a replica exits with an error, and does not wait, while another holds the lock.
 	FailsIfHeld bool `json:"fails_if_held,omitempty"`
+	// HeldError is the Detail of such an exit, with # for each word that has a digit.
+	HeldError string `json:"held_error,omitempty"`
 	// EndsWithProcess reports that the lock may be freed at once when its holder dies, as an advisory
 	// lock or a file lock is.
 	EndsWithProcess bool `json:"ends_with_process,omitempty"`

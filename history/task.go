@@ -56,4 +56,13 @@ type TaskProfile struct {
 	// replica to the queue. The line ends with " -> orphan" if only the reply mentions that task,
 	// and with " -> nothing" if the reply is empty even when the task is returned.
 	Requeue string `json:"requeue,omitempty"`
+	// Total is the number of tasks of a job, after which a replica finds nothing left to do. It is 0 if new
+	// tasks keep coming.
+	Total int `json:"total,omitempty"`
+	// Sites has a line for each request of a job at which faults are aimed: the step of those probes, a
+	// number n and an operation. The request is the nth of its process with that operation.
+	Sites string `json:"sites,omitempty"`
 }
+
+// Finite reports whether the tasks are those of a job, and so come to an end.
+func (m TaskProfile) Finite() bool { return m.Total > 0 }

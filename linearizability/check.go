@@ -43,6 +43,7 @@ func CheckWithCoverage(ctx context.Context, p history.Params, h history.Events) 
 
 // check is Check. It also returns the timeline, which is nil if the input is invalid.
 func check(ctx context.Context, p history.Params, h history.Events) (verdict.Verdict, *timeline.Timeline) {
+	p, h = tasks.Upgrade(p, h)
 	properties, rules := rulesFor(&p, h)
 	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken, Properties: properties}
 	t, err := load(p, h)
@@ -54,7 +55,7 @@ func check(ctx context.Context, p history.Params, h history.Events) (verdict.Ver
 		leaveUnknown(&v, stopped)
 	default:
 		if t.Kind == history.KindTasks {
-			v.Properties, rules = tasks.Rules(p.Contract)
+			v.Properties, rules = tasks.Rules(&p)
 			ctx = context.WithoutCancel(ctx)
 		}
 		judged := t

@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // workHistory parses lines such as "0 work 1 2", in which client 0 works every 100 ms from 1 s to 2 s. The second
@@ -89,9 +88,7 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 }
 
 func TestWork(t *testing.T) {
-	job, once := history.Work{Job: true}, history.Work{Job: true, Once: history.Duration(time.Second)}
-	const staleList = "0 start 0; 0 delay 1.9 4; 1 start 1; 1 work 2 3; 1 exit 3; 0 work 4 5"
-	refuses := history.Work{Job: true, FailsIfHeld: true}
+	refuses := history.Work{FailsIfHeld: true}
 	guessed := history.Work{GuessedRelease: true, GuessedExpiry: true}
 	for _, c := range []struct {
 		name, history, want string
@@ -160,10 +157,6 @@ func TestWork(t *testing.T) {
 		{name: "no lease is declared", history: "0 request 1; 0 work 1 4.5; 0 cut 2 9"},
 		{name: "after its release", history: "0 request 1 3; 0 work 1 2.5; 0 request 2; 0 claim 2", want: "c0 late-work violation"},
 		{name: "released and acquired again", history: "0 request 1 3; 0 work 1 2; 0 claim 2; 0 request 2.01 3; 0 work 2.1 3"},
-		{name: "a lock for each step", work: job, history: "0 work 1 2; 0 claim 2.01; 0 request 2.02; 1 work 2.1 3; 0 work 3.1 4"},
-		{name: "a step that is read late", work: job, history: "0 work 1; 0 claim 1.98; 0 request 1.99; 0 work 2; 1 work 2.1 3; 0 work 3.1 4"},
-		{name: "a step without asking", work: job, history: "0 work 1 2; 0 claim 2.01; 1 work 2.1 3; 0 work 3.1 4", want: "c0 late-work violation"},
-		{name: "a step without waiting", work: job, history: "0 work 1 2; 0 claim 2.01; 0 request 2.02; 1 work 2.1 5; 0 work 3 4", want: "c0 late-work violation"},
 		{name: "a takeover in a brief pause", declared: true, history: "0 request 1 3; 0 work 1 2.9; 0 pause 2 2.001; 1 work 2.1 5", want: "c0 late-work violation"},
 		{name: "a takeover early in a pause", declared: true, history: "0 request 1 3; 0 work 1 2; 0 pause 2 7; 1 work 2.5 9; 0 request 7; 0 work 7.05", want: "c0 late-work violation"},
 		{name: "a takeover late in a pause", declared: true, history: "0 request 1 3; 0 work 1 2; 0 pause 2 7; 1 work 4 9; 0 request 7; 0 work 7.05", want: "c0 stale-holder limitation"},
@@ -184,11 +177,11 @@ func TestWork(t *testing.T) {
 		{name: "a leader gives up on a slow network", history: "0 work 1 3; 0 latency 2 9; 0 fails 3"},
 		{name: "a failure after a crash that met an exit", history: "0 work 1 3; 0 crash 3; 0 exit 3; 1 fails 4"},
 		{name: "a failure before a fault", history: "0 work 1 3; 1 fails 2; 1 cut 2.5 2.6", want: "c1 replica-fails violation"},
-		{name: "a job that fails if the lock is held", work: refuses, history: "0 work 1 3; 1 fails 2"},
-		{name: "such a job fails at work", work: refuses, history: "0 work 1 3; 0 fails 3", want: "c0 replica-fails violation"},
-		{name: "such a job loses a race", work: refuses, history: "0 work 1 3; 1 duplicate 0.5", want: "c1 replica-fails violation"},
-		{name: "such a job hides the cause", work: refuses, history: "0 work 1 3; 1 rejected 2", want: "c1 replica-fails violation"},
-		{name: "the lock of such a job is a row", work: refuses, history: "0 work 1 3; 1 duplicate-lock 2"},
+		{name: "a standby that fails if the lock is held", work: refuses, history: "0 work 1 3; 1 fails 2"},
+		{name: "such a service fails at work", work: refuses, history: "0 work 1 3; 0 fails 3", want: "c0 replica-fails violation"},
+		{name: "such a service loses a race", work: refuses, history: "0 work 1 3; 1 duplicate 0.5", want: "c1 replica-fails violation"},
+		{name: "such a service hides the cause", work: refuses, history: "0 work 1 3; 1 rejected 2", want: "c1 replica-fails violation"},
+		{name: "the lock of such a service is a row", work: refuses, history: "0 work 1 3; 1 duplicate-lock 2"},
 		{name: "an overwritten lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 2", want: "c0 overwrite violation"},
 		{name: "an early takeover from a leader at work", history: "1 claim 1 3; 1 work 1 3.5; 1 cut 1.5 5; 0 claim 3 3", want: "c0 overwrite violation"},
 		{name: "from one that has stopped", history: "1 claim 1 3; 1 work 1 2; 1 cut 1.5 5; 0 claim 3 3", want: "c0 early-takeover warning"},
@@ -216,29 +209,6 @@ func TestWork(t *testing.T) {
 			history: "0 start 0; 1 start 0; 1 work 1 9; 0 half-open 2 2; 0 fails 3; 0 start 4; 1 killed 9",
 		},
 		{name: "work resumes too late", history: "0 work 1 2; 1 work 30 31", want: "c1 stuck violation"},
-		{name: "jobs in turn", work: job, history: "0 work 1; 0 work 5; 1 work 6; 1 work 7; 0 start 8; 0 work 9"},
-		{name: "a job within another", work: job, history: "0 work 1; 1 work 3; 1 work 4; 0 work 8", want: "c0 late-work violation"},
-		{name: "a job that is skipped for good", work: job, history: "0 work 1; 1 exit 15", end: 30 * time.Second, want: "c1 stuck violation"},
-		{name: "a migration that is done", work: once, history: "0 work 1; 0 killed 1.9; 1 exit 15", end: 30 * time.Second},
-		{name: "a migration that is skipped", work: once, history: "0 work 1; 0 killed 1.1; 1 exit 15", end: 30 * time.Second, want: "c1 stuck violation"},
-		{name: "a migration from a stale list", work: once, history: staleList, want: "c0 ran-twice violation"},
-		{name: "a job that each replica does", work: job, history: staleList},
-		{name: "a periodic job that is due again", work: once, history: staleList + "; 1 start 4.5; 1 work 6"},
-		{name: "a migration whose record is lost", work: once, history: staleList + "; 0 lost-write 3.1 3.2"},
-		{name: "a migration that was interrupted", work: once, history: staleList + "; 1 cut 2.5 2.6"},
-		{name: "a migration that failed", work: once, history: "0 start 0; 0 delay 1.9 4; 1 start 1; 1 work 2 3; 1 fails 3; 0 work 4 5"},
-		{name: "a migration whose lease ran out in a delay", work: once, history: "0 start 0; 0 delay 1 6; 1 start 1; 1 work 4 5; 1 exit 5; 0 work 6 7"},
-		{
-			name: "a migration with an advisory lock", want: "c0 ran-twice violation",
-			work:    history.Work{Job: true, Once: history.Duration(time.Second), EndsWithProcess: true},
-			history: "0 start 0; 0 delay 1 6; 1 start 1; 1 work 4 5; 1 exit 5; 0 work 6 7",
-		},
-		{name: "a migration in steps", work: once, history: "0 start 0; 1 start 0; 1 work 1 2; 0 work 2.1 3; 0 exit 3.1; 1 exit 3.1"},
-		{
-			name: "a migration whose lease ran out in a stall", work: once, declared: true, want: "c0 ran-twice undecided",
-			history: "0 start 0; 1 start 1; 1 request 1.5; 1 work 2; 0 stall 2 6; 1 exit 6; 0 work 6.1",
-		},
-		{name: "a migration that is blocked", work: once, history: "0 work 1; 0 killed 1.9; 1 fails 15", end: 30 * time.Second, want: "c1 stuck violation"},
 	} {
 		h, stalls := workHistory(t, c.history)
 		c.work.Every = history.Duration(100 * time.Millisecond)
@@ -274,24 +244,12 @@ func TestLateWorkCitesLastRenewal(t *testing.T) {
 }
 
 func TestDeclaredLeaseOfApplication(t *testing.T) {
-	const (
-		outlasts = "0 start 0; 0 request 1 3; 0 work 1.1; 0 delay 1.5 6; 1 start 1; 1 request 4 3; 1 work 4.1 5; 0 work 6"
-		early    = "0 start 0; 0 request 1 3; 0 work 1.1; 0 delay 1.5 6; 1 start 1; 1 request 2 3; 1 work 2.1 5; 0 work 6"
-		crash    = "0 work 1 2; 0 crash 2; 0 killed 2"
-	)
+	const crash = "0 work 1 2; 0 crash 2; 0 killed 2"
 	for _, c := range []struct {
 		name, history, want string
 		lease               history.LeaseKind
-		job, renews         bool
 		end                 time.Duration
 	}{
-		{name: "a job outlasts its lease", job: true, history: outlasts, want: "late-work violation, unless fixed"},
-		{name: "a job that renews", job: true, renews: true, history: outlasts, want: "late-work violation"},
-		{name: "a job that is declared to renew", lease: history.Renewed, job: true, history: outlasts, want: "late-work violation"},
-		{name: "a fixed lease runs out", lease: history.Fixed, job: true, history: outlasts, want: "stale-holder limitation"},
-		{name: "a fixed lease is taken early", lease: history.Fixed, job: true, history: early, want: "late-work violation"},
-		{name: "no declaration would allow that", job: true, history: early, want: "late-work violation"},
-		{name: "a fixed lease that is renewed", lease: history.Fixed, job: true, renews: true, history: outlasts, want: "late-work violation"},
 		{name: "a service soon stops", lease: history.Fixed, history: "0 request 1 3; 0 work 1.1 5; 1 work 4.2 9", want: "stale-holder limitation"},
 		{name: "a service never stops", lease: history.Fixed, history: "0 request 1 3; 0 work 1.1 9; 1 work 4.2 9", want: "late-work violation"},
 		{name: "a broken connection", lease: history.Connection, history: "0 work 1 3; 0 cut 2 2.1; 1 work 2.2 9", want: "stale-holder limitation"},
@@ -303,8 +261,8 @@ func TestDeclaredLeaseOfApplication(t *testing.T) {
 	} {
 		h, _ := workHistory(t, c.history)
 		lease := history.Duration(3 * time.Second)
-		work := history.Work{Every: history.Duration(100 * time.Millisecond), Job: c.job, GuessedExpiry: true}
-		p := history.Params{TTL: lease.D(), End: c.end, Profile: &history.Profile{Lease: lease, Takeover: lease, Renewed: c.renews, Work: work}}
+		work := history.Work{Every: history.Duration(100 * time.Millisecond), GuessedExpiry: true}
+		p := history.Params{TTL: lease.D(), End: c.end, Profile: &history.Profile{Lease: lease, Takeover: lease, Work: work}}
 		if p.Contract.Lease = c.lease; c.lease == "" {
 			p.Contract.Lease, p.Assumed.Lease = history.Renewed, history.Renewed
 		}
@@ -317,24 +275,6 @@ func TestDeclaredLeaseOfApplication(t *testing.T) {
 		}
 		if strings.Join(got, ", ") != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
-		}
-	}
-}
-
-// Two replicas were already running when another finished. Later replicas find nothing to do.
-func TestJobInParts(t *testing.T) {
-	const twice = "0 start 0; 1 start 1; 2 start 1; 1 work 2 3; 1 exit 3; 0 work 4 5; 0 exit 5"
-	const thrice = twice + "; 2 work 6 7"
-	for _, c := range []struct {
-		parts  int
-		events string
-		want   verdict.Status
-	}{{0, twice, verdict.Violation}, {1, twice, verdict.Violation}, {2, twice, verdict.OK}, {2, thrice, verdict.Violation}, {3, thrice, verdict.OK}} {
-		h, _ := workHistory(t, c.events)
-		work := history.Work{Job: true, Once: history.Duration(time.Second), Parts: c.parts, Every: history.Duration(100 * time.Millisecond)}
-		p := history.Params{Kind: history.KindLeader, TTL: time.Second, Clients: 3, End: h[len(h)-1].Time(), Profile: &history.Profile{Work: work}}
-		if got := Check(t.Context(), p, h); got.Verdict != c.want {
-			t.Errorf("%+v: got %s %s", c, got.Verdict, got.Malformed)
 		}
 	}
 }

@@ -114,17 +114,17 @@ func TestWhatStallsExplainForLeaders(t *testing.T) {
 		{name: "a line may have been read late", history: "0 work 1 5; 1 work 4.9 9", want: "late-work~"},
 		{name: "work after a release", history: "0 request 1 3; 0 work 1 2.5; 0 request 2; 0 claim 2", want: "late-work!"},
 		{name: "work after the lease", history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9", want: "late-work!"},
-		{name: "two jobs at once", job: true, history: "0 work 10; 1 work 10.01; 0 work 12; 1 work 12.01", want: "late-work!"},
+		{name: "two jobs at once", job: true, history: "0 work 10; 1 work 10.01; 0 work 12; 1 work 12.01", want: "ran-twice!"},
 		{
-			name: "a stall within the lease", job: true, want: "late-work!",
+			name: "a stall within the lease", job: true, want: "ran-twice!",
 			history: "0 request 10 3; 0 work 10; 0 stall 10.2 11.4; 1 request 11.5 3; 1 work 11.5; 0 work 12.3; 1 work 13",
 		},
 		{
-			name: "a stall beyond the lease", job: true, want: "late-work?",
+			name: "a stall beyond the lease", job: true, want: "ran-twice?",
 			history: "0 request 10 3; 0 work 10; 0 stall 10.2 16; 1 request 16.1 3; 1 work 16.1; 0 work 16.5; 1 work 17",
 		},
 		{
-			name: "a lease that was renewed after the stall", job: true, want: "late-work!",
+			name: "a lease that was renewed after the stall", job: true, want: "ran-twice!",
 			history: "0 request 10 3; 0 work 10; 0 stall 10.2 12; 0 request 12.1 3; 1 work 12.8; 0 work 13.05; 1 work 14",
 		},
 		{name: "all are stopped", history: "0 request 1 3; 0 work 1 2; 0 stall 2 8; 0 work 8 8.5; 1 work 8.1 10", want: "late-work?"},
@@ -224,7 +224,11 @@ func TestEarlierStallExplainsNothingForLeaders(outer *testing.T) {
 			}
 			now += step()
 		}
-		p, h := leaderHistory(outer, script, rapid.Bool().Draw(t, "job"), rapid.Bool().Draw(t, "leased"))
+		job := rapid.Bool().Draw(t, "job")
+		if job { // its rules read only the request that comes with every claim
+			script = strings.ReplaceAll(script, "claim", "request")
+		}
+		p, h := leaderHistory(outer, script, job, rapid.Bool().Draw(t, "leased"))
 		p.Profile.Work.Startup = history.Duration(rapid.SampledFrom([]time.Duration{0, 2 * time.Second, 9 * time.Second}).Draw(t, "startup"))
 		want := certainty(Check(context.Background(), p, h))
 		// Leave the time by which the first unit of work may have been recorded late.

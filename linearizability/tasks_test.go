@@ -363,7 +363,7 @@ func dropped(n int) (script string) {
 func parseTasks(script string) (history.Params, history.Events) {
 	const unit = 100 * time.Millisecond
 	tasks := history.TaskProfile{Ends: true, Loaded: true, Submits: "(.+)"}
-	if field, rest, _ := strings.Cut(script, ";"); field == "Ends=0" || field == "Submits=" || field == "Timed" {
+	if field, rest, _ := strings.Cut(script, ";"); field == "Ends=0" || field == "Submits=" || field == "Timed" || strings.HasPrefix(field, "Total=") {
 		historytest.SetField(field, &tasks)
 		script = rest
 	}

@@ -72,7 +72,7 @@ controller)
 	;;
 yoyo)
 	from_pypi
-	exec locksim probe "$@" --backend postgres --work 'pg_sleep' -- yoyo apply --batch --no-config-file --database '{url}' "$here/migrations"
+	exec locksim probe "$@" --backend postgres --task 'pg_sleep' -- yoyo apply --batch --no-config-file --database '{url}' "$here/migrations"
 	;;
 *)
 	echo "unknown application $name; see $here/README.md" >&2

@@ -2,8 +2,7 @@
 // use it while a probe runs, and the checker afterwards, so both come to the same conclusions.
 //
 // A [TaskLog] groups the events by task, for replicas that take turns at tasks; begin with [Tasks].
-// The load is the program that submits those tasks. [Progress] tells which events show that an
-// application of any kind is making progress.
+// The load is the program that submits those tasks.
 package worklog
 
 import (
@@ -282,6 +281,19 @@ func (l *TaskLog) LastBegun(onlyDone bool) (last time.Duration) {
 		}
 	}
 	return last
+}
+
+// LastReport returns the last time at which a replica began or finished a task, or 0.
+func (l *TaskLog) LastReport() (last time.Duration) {
+	for _, p := range l.Processes {
+		last = max(last, p.LastReport)
+	}
+	return last
+}
+
+// SucceedsAfter reports whether a process has started after the given time, and has exited successfully.
+func (l *TaskLog) SucceedsAfter(at time.Duration) bool {
+	return slices.ContainsFunc(l.Processes, func(p *Process) bool { return p.From > at && p.To != history.Forever && !p.Failed })
 }
 
 // BacklogEnd returns the last time at which a task of the load first began, or 0. Until then, other tasks may have

@@ -181,6 +181,27 @@ func TestBaselineUpgradesIDsAboveItsVersion(t *testing.T) {
 	}
 }
 
+func TestBaselineOfAJobThatWasProbedAsALeader(t *testing.T) {
+	for former, present := range map[string]string{
+		"together/no-fault/replica-fails":                          "task/no-fault/replica-fails:together",
+		"in-turn/no-fault/late-work":                               "task/no-fault/ran-twice:in-turn",
+		"lock/any/stuck:leader/0/crash":                            "task/any/stuck:work/0/crash",
+		"leader/orphaned/late-work:leader/0/kill-main":             "task/crashed/ran-twice:work/0/kill-main",
+		"starting/late/late-work:starting/7/delay-request/cuts-in": "task/late/ran-twice:starting/5/delay-request/cuts-in",
+		"starting/interrupted/stuck:starting/4/crash":              "task/crashed/stuck:finishing/1/crash",
+		"waiting/interrupted/ran-twice:waiting/4/error-reply":      "task/interrupted/ran-twice:waiting/2/error-reply",
+	} {
+		accepted := readBaseline(t, writeBaseline(t, former+" only\n")).Accepted
+		if accepted[0] != former || !slices.Contains(accepted, present) {
+			t.Errorf("%s accepts %q, and not %s", former, accepted, present)
+		}
+		ofService := func(id string) bool { return !strings.HasPrefix(id, "task/") && strings.Contains(id, "/late-work") }
+		if slices.ContainsFunc(accepted[1:], ofService) {
+			t.Errorf("%s accepts further failures of a service: %q", former, accepted)
+		}
+	}
+}
+
 func TestBaselineStuckIsStaleOnlyIfNoWaiterIsStuck(t *testing.T) {
 	s := explore.Summary{Findings: []finding.Finding{{ID: "a/b/stuck"}, {ID: "c/d/stuck-waiter"}}}
 	if got := notes(t, s, "a/b/stuck covers c/d/stuck e/f/stuck"); got != "part of known.txt:1 matches no finding: e/f/stuck" {

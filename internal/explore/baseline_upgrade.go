@@ -3,6 +3,8 @@ package explore
 // This file gives the IDs in a baseline without a version their present form.
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -64,7 +66,7 @@ func upgradeID(id string) []string {
 	for _, symptom := range splitSymptoms[p.Symptom] {
 		ids = append(ids, p.splitOff(symptom).String())
 	}
-	return ids
+	return append(ids, p.asJob()...)
 }
 
 // renamed returns p with the present name of its symptom.
@@ -92,4 +94,44 @@ func (p parsedID) splitOff(symptom verdict.SymptomKind) parsedID {
 		p.Call, p.Trigger, p.place = workload.LockCall, workload.AnyFault, nil
 	}
 	return p
+}
+
+// asJob returns the IDs that the failure p has if it is that of a job, which used to be probed as a leader. The
+// requests of a job are numbered differently now, so the same fault is accepted at any request of its step.
+func (p parsedID) asJob() (ids []string) {
+	const mostRequests = 16
+	if p.Symptom == verdict.LateWork {
+		p.Symptom = verdict.RanTwice
+	}
+	// Only the IDs of a job begin with this call and have these steps, so a service or a library gains nothing.
+	probe := cmp.Or(append(p.place, p.Call)...)
+	step, variant := workload.SplitName(probe)
+	p.Call = "task"
+	switch {
+	case !slices.Contains([]verdict.SymptomKind{verdict.RanTwice, verdict.Stuck, verdict.ReplicaFails}, p.Symptom):
+		return nil
+	case strings.HasPrefix(string(p.Trigger), "undeclared"):
+		p.Trigger = workload.AnyFault
+	case p.Trigger == "paused":
+		p.Trigger = workload.LateCall
+	case p.Trigger == "orphaned", p.Trigger == workload.InterruptedCall && variant == "crash":
+		p.Trigger = "crashed"
+	}
+	if probe == "in-turn" || probe == "together" {
+		p.place = []string{probe}
+		return []string{p.String()}
+	}
+	for _, now := range jobSteps[step] {
+		for i := range mostRequests + 1 {
+			p.place = []string{fmt.Sprintf("%s/%d/%s", now, i, variant)}
+			ids = append(ids, p.String())
+		}
+	}
+	return ids
+}
+
+// jobSteps maps the former steps of a job to the present ones.
+var jobSteps = map[string][]string{
+	"leader": {"work", "finishing"}, "starting": {"starting", "finishing"},
+	"takeover": {"takeover"}, "waiting": {"waiting"}, "server": {"server"},
 }

@@ -26,7 +26,7 @@ func applicationEngine(kind history.Kind) (*engine, *viewer) {
 	traffic := history.Traffic{Lock: true}
 	e.Profile.Work = history.Work{Leader: traffic, Standby: traffic, Tasks: history.TaskProfile{Claim: "POP\nDEL", Ack: "DEL"}}
 	start := []fault.Trigger{{Nth: 1}}
-	probes := slices.Concat(leader.Probes(e.Profile.Work, time.Second), leader.StartProbes(start, false), leader.TakeoverProbes(start))
+	probes := slices.Concat(leader.Probes(e.Profile.Work, time.Second), leader.StartProbes(start), leader.TakeoverProbes(start))
 	if kind == history.KindTasks {
 		probes = tasks.Probes(history.Params{TTL: time.Second, Profile: &e.Profile})
 	}

@@ -237,22 +237,21 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 	if s.Scenario.Kind == history.KindTasks {
 		t.Title = "measured"
 		length := when(m.Work.Tasks.Ends, "each takes up to "+show(m.Work.Tasks.Length))
+		pace := cmp.Or(when(m.Work.Tasks.Finite(), "a job of "+humanize.Counted(m.Work.Tasks.Total, "task")), "at most "+show(m.Work.Every)+" apart")
 		t.add("tasks", clauses(cmp.Or(string(declared.Delivery), string(history.AtLeastOnce)+" by default"),
-			when(declared.Exclusive, "exclusive"), "at most "+show(m.Work.Every)+" apart", length))
+			when(declared.Exclusive, "exclusive"), pace, length))
 		if m.Takeover > 0 {
 			t.add("crash", "the interrupted task "+cmp.Or(when(m.Permanent, "did not begin again"), "began again after "+show(m.Takeover)))
 		}
 		return t
 	}
 	if a := s.Scenario.Application; a != nil {
-		kind := cmp.Or(when(m.Work.Parts > 1, fmt.Sprintf("a job in %d parts", m.Work.Parts)),
-			when(m.Work.Once > 0, "a job that works only once"), when(m.Work.Job, "a job"), "a service")
 		lease := cmp.Or(when(m.Deadline, show(m.Lease)+", as its requests state"), when(a.TTL > 0, show(a.TTL)+", as --ttl declares"))
 		pattern := strings.TrimSpace(m.Work.LockRequests)
 		if a.Lease != "" {
 			t.add("declared", declared.String())
 		}
-		t.add("work", fmt.Sprintf("%s; starts in %s, at most %s between units", kind, show(m.Work.Startup), show(m.Work.Every)))
+		t.add("work", fmt.Sprintf("starts in %s, at most %s between units", show(m.Work.Startup), show(m.Work.Every)))
 		t.add("lease", clauses(cmp.Or(lease, "not stated in any request"), takeover, when(m.Permanent, "nobody took over after a crash")))
 		t.add("lock", cmp.Or(when(pattern != "", "the requests that match "+pattern), "all requests but work"))
 		return t

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // Application is an unmodified program of which only one replica may work at a time, or whose replicas take turns at tasks.
@@ -21,7 +22,7 @@ type Application struct {
 	// On Kubernetes it may be empty, which stands for writes other than to Leases, Events and reviews.
 	Work string `json:"work,omitempty"`
 	// Task, if set, takes the place of Work. It matches where a task begins, and the optional Done where it ends. Each
-	// has one group, the task's ID. The default Delivery is history.AtLeastOnce.
+	// has one group, the task's ID, or else both have none, and name a whole job. The default Delivery is history.AtLeastOnce.
 	Task     string           `json:"task,omitempty"`
 	Done     string           `json:"done,omitempty"`
 	Delivery history.Delivery `json:"delivery,omitempty"`
@@ -34,7 +35,7 @@ type Application struct {
 	// TTL declares how long the program's lease lasts after a request of its lock. If it is 0, the length is known
 	// only if those requests state it. With tasks, it is how long that of a dead replica may wait.
 	TTL history.Duration `json:"ttl,omitzero"`
-	// Lease declares the kind of the lease of a program with a leader. A kind that expires needs a TTL.
+	// Lease declares the kind of the lease of a leader or a job. A kind that expires needs a TTL.
 	Lease history.LeaseKind `json:"lease,omitempty"`
 	// MaxClockSkew, if positive, declares how far the wall clocks of the program's hosts may differ.
 	MaxClockSkew history.Duration `json:"max_clock_skew,omitzero"`
@@ -88,7 +89,7 @@ func (a *Application) Validate() error {
 	if a.TTL < 0 {
 		return fmt.Errorf("the application's ttl is %s and must not be negative", a.TTL)
 	}
-	if a.Lease.Expires() && a.TTL == 0 && !a.HasTasks() {
+	if a.Lease.Expires() && a.TTL == 0 {
 		return fmt.Errorf("--lease %s needs the length of the lease; give it with --ttl", a.Lease)
 	}
 	if a.TakesTTL() && a.TTL == 0 {
@@ -114,20 +115,83 @@ func (a *Application) validateTasks() error {
 		return errors.New("--done needs --task")
 	case !a.HasTasks() && a.DescribesTasks():
 		return errors.New("--delivery, --exclusive and --longest-task are for a program with tasks, and --work for one with a leader")
-	case a.HasTasks() && a.Lease != "":
-		return errors.New("--lease is for a program with a leader; with tasks, --delivery says what a fault may do to a task")
+	case a.Load != "" && a.HasTasks() && a.Lease != "":
+		return ErrLeaseOfTasks
 	}
-	return cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done))
+	if err := cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done)); err != nil {
+		return err
+	}
+	switch {
+	case a.Done != "" && hasGroup(a.Done) != hasGroup(a.Task):
+		return errors.New("only one of --task and --done has a group; put the task's ID in parentheses in both")
+	case a.Load != "" && a.NamesWholeJob():
+		return errors.New(`--task has no group; put the task's ID in parentheses, as in '^job (\S+)'`)
+	}
+	return nil
+}
+
+// ErrLeaseOfTasks is the error for a kind of lease that is declared of a program whose tasks do not come to an end.
+var ErrLeaseOfTasks = errors.New("--lease is for a leader or a job; if new tasks keep coming, --delivery says what a fault may do to one")
+
+// NamesWholeJob reports whether a.Task has no group, so that all the work of a process is one task.
+func (a *Application) NamesWholeJob() bool { return a.Task != "" && !hasGroup(a.Task) }
+
+func hasGroup(pattern string) bool {
+	compiled, err := regexp.Compile(pattern)
+	return err == nil && compiled.NumSubexp() > 0
 }
 
 func validateTaskPattern(flag, pattern string) error {
 	switch compiled, err := regexp.Compile(pattern); {
 	case err != nil:
 		return fmt.Errorf("%s: %w", flag, err)
-	case pattern != "" && compiled.NumSubexp() == 0:
-		return fmt.Errorf(`%s has no group; put the task's ID in parentheses, as in '^job (\S+)'`, flag)
 	case compiled.NumSubexp() > 1:
 		return fmt.Errorf("%s has %d groups; keep that of the task's ID, and write the others as (?:...)", flag, compiled.NumSubexp())
 	}
 	return nil
+}
+
+// Arguments returns the end of the command line for a, with the flags that describe it, apart from --ttl.
+func (a *Application) Arguments() (line string) {
+	for _, variable := range a.Env {
+		line += " --env " + humanize.ShellQuote(variable)
+	}
+	for _, flag := range [][2]string{
+		{"work", a.Work}, {"task", a.Task}, {"done", a.Done}, {"delivery", string(a.Delivery)}, {"lease", string(a.Lease)},
+		{"setup", a.Setup}, {"load", a.Load},
+	} {
+		if flag[1] != "" {
+			line += " --" + flag[0] + " " + humanize.ShellQuote(flag[1])
+		}
+	}
+	if a.MaxClockSkew > 0 {
+		line += " --max-clock-skew " + a.MaxClockSkew.String()
+	}
+	if a.Exclusive {
+		line += " --exclusive"
+	}
+	if a.LongestTask > 0 {
+		line += " --longest-task " + a.LongestTask.String()
+	}
+	line += " --"
+	for _, word := range a.Command {
+		line += " " + humanize.ShellQuote(word)
+	}
+	return line
+}
+
+// opensGroup matches the beginning of a group in a regular expression, and what only looks like one.
+var opensGroup = regexp.MustCompile(`\\.|\[(?:\\.|[^\]])+\]|\(\?P?<\w+>|\(\??`)
+
+// AsJob returns a copy of a whose pattern of work names a whole job. That pattern loses its groups, which would be
+// taken for the names of tasks.
+func (a *Application) AsJob() *Application {
+	job := *a
+	job.Work, job.Task = "", opensGroup.ReplaceAllStringFunc(cmp.Or(a.Work, "PATTERN"), func(s string) string {
+		if s[0] == '(' && s != "(?" {
+			return "(?:"
+		}
+		return s
+	})
+	return &job
 }

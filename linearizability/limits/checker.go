@@ -313,10 +313,6 @@ func longestUsualGap(w history.Work) time.Duration { return 2 * w.Every.D() }
 // lost the lock and got it back. But it is at least longestUsualGap, so that a replica that works
 // rarely does not seem to lose the lock between any two units.
 func LongestWorkGap(w history.Work, ttl time.Duration) time.Duration {
-	if w.Job {
-		// A job takes the lock once, works, and exits, so it has the lock across any gap.
-		return history.Forever
-	}
 	return max(ttl/2, longestUsualGap(w))
 }
 
@@ -370,7 +366,7 @@ func TaskTimeout(p *history.Params) time.Duration {
 	// the lease of a task.
 	m.Takeover = max(m.Takeover, m.Work.Tasks.Failover)
 	limit := WorkLimit(m, p.TTL)
-	if p.Contract.Lease == "" {
+	if p.Contract.Lease == "" && !m.Work.Tasks.Finite() {
 		// The application does not declare a kind of lease, so the length of its lease is known
 		// only from one measured takeover. Other takeovers may take much longer, because many task
 		// queues look for expired leases only now and then, and the measured lease may have expired
@@ -385,7 +381,7 @@ func TaskTimeout(p *history.Params) time.Duration {
 // a crash the replicas may have to replace their scheduler before any new task begins. But the other tasks
 // wait only for a claim to expire, and a declared ttl says how long that takes.
 func RedeliveryTimeout(p *history.Params) time.Duration {
-	if p.Profile.Takeover > 0 || !p.Contract.Lease.Expires() {
+	if p.Profile.Takeover > 0 || !p.Contract.Lease.Expires() && p.Contract.Lease != history.Permanent {
 		return TaskTimeout(p)
 	}
 	declared := *p

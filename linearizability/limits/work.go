@@ -32,39 +32,23 @@ type WorkInterval struct {
 // interval begins when a process first works, and after each gap that is longer than
 // LongestWorkGap. The result is nil if h is not the history of a probe.
 //
-// A new interval also begins after a gap in which the process released the lock and asked for it
-// again. For example, c0 runs one migration and releases the lock, c1 runs the second, and c0 takes
-// the lock again for the third. A release alone ends no interval, because a process that works on
-// without asking still acts as the holder. Not every release is recognized, so a gap in which the lock
-// has come back from another replica ends an interval too; see cameBack.
+// A gap in which the lock has gone to another replica and come back ends an interval too; see cameBack. A release
+// alone ends none, because a process that works on without asking still acts as the holder.
 func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 	if p.Profile == nil {
 		return nil
 	}
 	longestGap := LongestWorkGap(p.Profile.Work, p.TTL)
-	last := map[int]time.Duration{}       // by client: the time of its latest start or unit of work
-	current := map[int]int{}              // by client: the index of its latest interval since its latest start
-	released := map[int]time.Duration{}   // by client: the time of its latest release
-	askedAgain := map[int]time.Duration{} // by client: the time of its latest release that a request followed
+	last := map[int]time.Duration{} // by client: the time of its latest start or unit of work
+	current := map[int]int{}        // by client: the index of its latest interval since its latest start
 	for i, e := range h {
 		at := time.Duration(e.At)
 		switch e.Op {
-		case history.OpClaim:
-			if e.Phase == history.OK && e.TTL == 0 {
-				released[e.Client] = at
-			}
-		case history.OpRequest:
-			if at > released[e.Client] {
-				askedAgain[e.Client] = released[e.Client]
-			}
 		case history.OpStart:
 			last[e.Client] = at
 			delete(current, e.Client)
 		case history.OpWork:
-			// The previous unit may have been done before the release, and recorded after it.
-			release := askedAgain[e.Client]
-			handedOver := release > 0 && last[e.Client]-release-p.Stalled(release, last[e.Client]) < WorkSlack
-			handedOver = handedOver || cameBack(p, h, i, last[e.Client])
+			handedOver := cameBack(p, h, i, last[e.Client])
 			if _, works := current[e.Client]; !works || handedOver || at-last[e.Client] > longestGap {
 				current[e.Client] = len(all)
 				running := at - last[e.Client] - p.Stalled(last[e.Client], at)
@@ -89,7 +73,7 @@ func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 // stopped working, another replica worked and stopped, and the first one asked for the lock.
 func cameBack(p *history.Params, h history.Events, unit int, since time.Duration) bool {
 	client, at, usual := h[unit].Client, h[unit].Time(), longestUsualGap(p.Profile.Work)
-	if p.Profile.Work.Job || at-since <= usual || at-since-p.Stalled(since, at) <= usual {
+	if at-since <= usual || at-since-p.Stalled(since, at) <= usual {
 		return false
 	}
 	var asked, otherStopped time.Duration

@@ -63,6 +63,7 @@ func TestRunFolderOpensWhole(t *testing.T) {
 		"eb18968a/unfair": nil,
 		"eb18968a/random": nil,
 		"eb18968a/probe":  nil,
+		"26dc4759/job":    {"lockproof_version"}, // that of the writer
 	} {
 		t.Run(dir, func(t *testing.T) {
 			again := filepath.Join(t.TempDir(), "run")
@@ -128,6 +129,17 @@ func TestProbe(t *testing.T) {
 	}
 	p, _ := checked.Property(verdict.MutualExclusion)
 	wantEqual(t, "overlap", time.Duration(p.Size), 2857231*time.Nanosecond)
+}
+
+// A job was recorded as a leader, and is checked as one of tasks.
+func TestJobKeepsItsViolation(t *testing.T) {
+	r := readRun(t, "26dc4759/job")
+	wantEqual(t, "kind", r.Params.Kind, history.KindLeader)
+	for _, v := range []verdict.Verdict{r.Verdict, linearizability.Check(t.Context(), r.Params, r.History)} {
+		wantEqual(t, "verdict", v.Verdict, verdict.Violation)
+		wantEqual(t, "symptom", v.Symptoms[0].Kind, verdict.RanTwice)
+		wantEqual(t, "time", v.Symptoms[0].At, r.Verdict.Symptoms[0].At)
+	}
 }
 
 // Only users' scripts read a result. So the result of the same run must still have each field, with the same value.

@@ -45,7 +45,7 @@ var layers = []layer{
 	{dir: "linearizability/verdict", only: []string{"internal", "history"}},
 	{dir: "linearizability", only: []string{"linearizability", "fault", "internal", "history", "internal/oracle"}, external: true},
 	{dir: "locktest/subject", only: []string{"lock", "history"}},
-	{dir: "internal/subjects", only: []string{"internal/redact", "internal/live/lastwords", "lock", "history", "internal/oracle", "locktest/subject"}, external: true},
+	{dir: "internal/subjects", only: []string{"internal/humanize", "internal/redact", "internal/live/lastwords", "lock", "history", "internal/oracle", "locktest/subject"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault"}},
 	{dir: "internal/wire/simlog", only: []string{"lock", "fault", "internal/wire", "sim"}},
 	{dir: "internal/live", only: []string{"internal", "internal/live", "lock", "fault", "internal/wire", "history", "locktest/subject", "internal/subjects"}},

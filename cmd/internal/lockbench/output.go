@@ -16,11 +16,8 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lockbench/report"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/safefile"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
-	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // outputFlags select where results are written.
@@ -123,37 +120,6 @@ func writable(dir string) error {
 		return err
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
-}
-
-// applicationLine returns the end of the command line for an application, with the flags that
-// describe it, and without its secrets.
-func applicationLine(a *subjects.Application) (line string) {
-	a = replica.WithoutSecrets(a)
-	for _, variable := range a.Env {
-		line += " --env " + humanize.ShellQuote(variable)
-	}
-	for _, flag := range [][2]string{
-		{"work", a.Work}, {"task", a.Task}, {"done", a.Done}, {"delivery", string(a.Delivery)}, {"lease", string(a.Lease)},
-		{"setup", a.Setup}, {"load", a.Load},
-	} {
-		if flag[1] != "" {
-			line += " --" + flag[0] + " " + humanize.ShellQuote(flag[1])
-		}
-	}
-	if a.MaxClockSkew > 0 {
-		line += " --max-clock-skew " + a.MaxClockSkew.String()
-	}
-	if a.Exclusive {
-		line += " --exclusive"
-	}
-	if a.LongestTask > 0 {
-		line += " --longest-task " + a.LongestTask.String()
-	}
-	line += " --"
-	for _, word := range a.Command {
-		line += " " + humanize.ShellQuote(word)
-	}
-	return line
 }
 
 // close removes the files and the directory that open created, if they are empty.

@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // targetFlags select the lock, its backend and the output.
@@ -128,7 +129,7 @@ func measure[C config](cmd *cobra.Command, f *targetFlags, c *C, target *bench.T
 	}
 	defer out.close()
 	if subject.Application != nil {
-		out.command += applicationLine(subject.Application)
+		out.command += replica.WithoutSecrets(subject.Application).Arguments()
 	}
 	stage := cli.StatusOf(cmd.Context()).Begin("measuring", cli.Progress{What: subject.Name})
 	var shown cli.Progress

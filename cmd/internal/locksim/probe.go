@@ -57,7 +57,7 @@ func probeCommand() *cobra.Command {
 		Short: "Try every fault at every request of a lock",
 		Long: `Probe injects each fault at each request of a lock, and shows the steps that
 led to each failure. It tests a library, or replicas of a program after --.
-The guides are probe.md, singleton.md and tasks.md in docs/guides.`,
+The guides are probe.md, singleton.md, tasks.md and jobs.md in docs/guides.`,
 		Example: `  locksim probe --subject natslock --only release/
   locksim probe --backend redis --subject 'exec:python3 mylock.py'
   locksim probe --backend etcd --work '^tick' -- etcdctl lock {lock} ./job
@@ -82,10 +82,10 @@ The guides are probe.md, singleton.md and tasks.md in docs/guides.`,
 // groupProbeFlags sorts the flags in the help by the kind of subject that can use them.
 func groupProbeFlags(cmd *cobra.Command) {
 	cli.GroupFlags(cmd, "For a library:", "subject", "processes", "depth")
-	cli.GroupFlags(cmd, "For a program with a leader:", "work", "lease")
+	cli.GroupFlags(cmd, "For a program with a leader:", "work")
 	cli.GroupFlags(cmd, "For a program with tasks, which post to $LOCKPROOF_WORK or print lines:",
 		"task", "done", "delivery", "exclusive", "longest-task")
-	cli.GroupFlags(cmd, "For both kinds of program:", "setup", "load", "env", "max-clock-skew")
+	cli.GroupFlags(cmd, "For both kinds of program:", "lease", "setup", "load", "env", "max-clock-skew")
 	cli.GroupFlags(cmd, "For all:", "backend", "ttl", "only", "list", "budget", "fail-fast", "fast-forward",
 		"strict", "baseline", "update-baseline", "out", "json", "junit", "verbose", "help")
 }

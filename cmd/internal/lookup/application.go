@@ -26,8 +26,8 @@ type ApplicationFlags struct{ subjects.Application }
 // Register registers the flags.
 func (f *ApplicationFlags) Register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Work, "work", "", "a `regexp` for the lines or requests that are the leader's work")
-	fl.StringVar(&f.Task, "task", "", "a `regexp` for a task's beginning; its group is the ID")
-	fl.StringVar(&f.Done, "done", "", "a `regexp` for a task's end; its group is the ID")
+	fl.StringVar(&f.Task, "task", "", "a `regexp` for the beginning of a job or task; a group is the ID")
+	fl.StringVar(&f.Done, "done", "", "a `regexp` for its end, with the same group")
 	fl.StringVar((*string)(&f.Delivery), "delivery", "", "the `guarantee`: at-least-once (default), at-most-once")
 	fl.BoolVar(&f.Exclusive, "exclusive", false, "the tasks are runs of one job, and must not overlap")
 	fl.DurationVar((*time.Duration)(&f.LongestTask), "longest-task", 0, "how long a task may take without harm")
@@ -44,7 +44,7 @@ func (f *ApplicationFlags) Args(cmd *cobra.Command, args []string) error {
 	f.Unmatched = tellUnmatched(cmd.ErrOrStderr(), cmd.Root().Name())
 	// Without a pattern, only Kubernetes has a default for the work of a leader.
 	backendName, _ := cmd.Flags().GetString("backend") // every command that takes a program has the flag
-	hasLeader := backend.StandsFor(backendName) == backend.Kubernetes || f.Lease != ""
+	hasLeader := backend.StandsFor(backendName) == backend.Kubernetes
 	f.Timed = f.Work == "" && f.Task == "" && (f.DescribesTasks() || !hasLeader)
 	changed := cmd.Flags().Changed
 	described := slices.ContainsFunc([]string{"work", "task", "done", "delivery", "exclusive", "longest-task", "setup", "load", "env"}, changed)

@@ -1,4 +1,3 @@
--- The first and the last statement mark the work, which must last long enough for an overlap to show.
+-- The first statement marks the work, which must last long enough for a fault to hit it.
 SELECT pg_sleep(0.5);
 CREATE TABLE reports (id integer PRIMARY KEY);
-SELECT pg_sleep(0);

@@ -79,6 +79,8 @@ type kinds []verdict.SymptomKind
 func For(r *executor.Result, s verdict.Symptom) Cause {
 	own := ofLibraries
 	switch {
+	case r.Params.Kind == history.KindTasks && r.Params.Profile != nil && r.Params.Profile.Work.Tasks.Finite():
+		own = ofJobs
 	case r.Params.Kind == history.KindTasks:
 		own = ofTasks
 	case r.Params.HasReplicas():

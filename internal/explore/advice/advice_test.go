@@ -102,15 +102,18 @@ func TestOnlyAFormerLeaderIsToldToCheckTheOwner(t *testing.T) {
 }
 
 func TestRepeatedJob(t *testing.T) {
-	finished := history.Events{
-		works(1*ms, 1), did(2*ms, 0, history.OpStart), asks(3*ms, 0), works(500*ms, 1),
-		{At: int64(510 * ms), Client: 1, Op: history.OpExit, Phase: history.OK},
+	task := func(at time.Duration, client int, phase history.Phase) history.Event {
+		return history.Event{At: int64(at), Client: client, Op: history.OpTask, Phase: phase, Task: "job"}
 	}
-	for want, rest := range map[string]history.Events{
-		"Read what is left": {works(530*ms, 0)},
-		"An error does not": {hit(520*ms, 0, fault.ErrorReply, history.Invoke), hit(520*ms, 0, fault.ErrorReply, history.OK), works(530*ms, 0)},
+	finished := history.Events{task(1*ms, 1, history.Invoke), did(2*ms, 0, history.OpStart), asks(3*ms, 0), task(500*ms, 1, history.OK)}
+	for want, faults := range map[string]history.Events{
+		"Read what is left": nil,
+		"An error does not": {hit(520*ms, 0, fault.ErrorReply, history.Invoke), hit(520*ms, 0, fault.ErrorReply, history.OK)},
+		"before releasing":  {hit(520*ms, 1, fault.DelayRequest, history.Invoke)},
 	} {
-		if got := onLast(verdict.RanTwice, slices.Concat(finished, rest)); !strings.Contains(got, want) {
+		r := &executor.Result{History: append(slices.Concat(finished, faults), task(530*ms, 0, history.Invoke))}
+		r.Params = history.Params{Kind: history.KindTasks, Profile: &history.Profile{Work: history.Work{Tasks: history.TaskProfile{Total: 1}}}}
+		if got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "job", At: 530 * ms}).Advice; !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -80,8 +80,8 @@ func undeclared(x *scene) Cause {
 
 // renews reports whether a holder was seen to renew its lease.
 func (x *scene) renews() bool {
-	if x.run.Params.HasReplicas() { // the requests of a job may have any other purpose
-		return x.profile.RenewEvery > 0 && !x.profile.Work.Job && x.run.Params.Contract.Lease != history.Fixed
+	if x.run.Params.HasReplicas() {
+		return x.profile.RenewEvery > 0 && x.run.Params.Contract.Lease != history.Fixed
 	}
 	return x.profile.Renewed
 }

@@ -12,7 +12,7 @@ import (
 
 var lateWork = kinds{verdict.LateWork}
 
-// ofLeaders has the advice on an application with a leader, or a job.
+// ofLeaders has the advice on an application with a leader.
 var ofLeaders = []piece{
 	{
 		kinds{verdict.LateWork, verdict.Stuck}, childrenLive,
@@ -33,8 +33,6 @@ var ofLeaders = []piece{
 	{kinds{verdict.Overwrite}, hadLed, "Write or release the lock only if the record that is replaced still names this replica."},
 	{kinds{verdict.StaleHolder}, outlivesFixedLease, finishInTime},
 	{kinds{verdict.StaleHolder}, nil, "Work that is under way cannot be stopped. " + fencingToken},
-	{kinds{verdict.RanTwice}, repeatedOnError, "An error does not mean that the job is still to be done. Ask again, or exit."},
-	{kinds{verdict.RanTwice}, waitedAndRepeated, "Read what is left to do after getting the lock, and not before."},
 	{kinds{verdict.Stuck}, outlastsKill, mustExpire + " If a takeover only needs longer, configure a shorter lease for the test."},
 	{kinds{verdict.Stuck}, holdsAndIdles, "It must work or give the lock up. If it has to warm up, let it do that first."},
 	{kinds{verdict.Stuck}, stoppedAsking, "A replica that has lost the lead must ask for the lock again, or exit so that it is restarted."},
@@ -221,22 +219,6 @@ func neverRenews(x *scene) Cause {
 func hadLed(x *scene) Cause {
 	return sayIf(len(x.workOf(x.Client)) > 0, "c%d had been the leader before.", x.Client).
 		because("a former leader writes its successor's record")
-}
-
-// repeatedOnError requires that the request failed after the job had been done, because a replica that reads too
-// early repeats the job whatever becomes of its other requests.
-func repeatedOnError(x *scene) Cause {
-	f, _, ok := x.newcomer()
-	before, has := last(x.events, func(e history.Event) bool { return e.Op == history.OpWork && e.Client != x.Client })
-	return sayIf(ok && has && fails(f) && before.Time() < f.from, "c%d did the job again after its request had failed.", x.Client)
-}
-
-func waitedAndRepeated(x *scene) Cause {
-	before, ok := last(x.events, func(e history.Event) bool { return e.Op == history.OpWork && e.Client != x.Client })
-	start, _ := last(x.events, func(e history.Event) bool { return e.Op == history.OpStart && e.Client == x.Client })
-	end, _ := last(x.events, func(e history.Event) bool { return e.Op == history.OpExit && e.Client == before.Client })
-	return sayIf(ok && end.Phase == history.OK && end.At >= before.At && x.did(x.Client, history.OpRequest, start.Time(), before.Time()),
-		"c%d began before c%d had finished, and then did the job again.", x.Client, before.Client)
 }
 
 func outlastsKill(x *scene) Cause {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
@@ -198,17 +197,14 @@ func (t *tally) addRedelivery(r *executor.Result) {
 
 // addTakeover adds the sample of a trial in which the replicas elect a leader. The sample is the time
 // from the failure until another replica takes over, even if a leader that is cut off goes on working
-// meanwhile. A replica has taken over when it works, or when it exits successfully because nothing is
-// left to do (see worklog.Progress). If no replica takes over, the trial gives no sample, and t counts it
-// separately as "stuck".
+// meanwhile. If no replica takes over, the trial gives no sample, and t counts it separately as "stuck".
 func (t *tally) addTakeover(r *executor.Result) {
 	if len(r.Firings) == 0 {
 		return // nothing has failed
 	}
 	failed := r.Firings[0].At
-	advances := worklog.Progress(r.Params.Profile.Work)
 	for _, e := range r.History {
-		if advances(e) && e.Client != script.Victim {
+		if e.Op == history.OpWork && e.Client != script.Victim {
 			if e.Time() >= failed { // or else the replica that failed was not the only one at work
 				t.add(e.Time() - failed)
 			}

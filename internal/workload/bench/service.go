@@ -76,10 +76,7 @@ func (s *service) prepare(set, _ *setting) error {
 	m := calm.Scenario.Probe.Profile
 	set.profile, set.renews, set.renewedEvery = m, m.Renewed, m.RenewEvery.D()
 	set.skew.skipped = errors.New("clock skew, which locksim probe tries")
-	switch {
-	case m.Work.Job:
-		return errors.New("the program exits when it has worked; tune needs a leader that keeps working")
-	case m.Deadline && (m.Lease.D() > 2*s.TTL || m.Lease.D() < s.TTL/2):
+	if m.Deadline && (m.Lease.D() > 2*s.TTL || m.Lease.D() < s.TTL/2) {
 		return fmt.Errorf("its requests ask for a lease of %s: %s", duration(m.Lease), ignoresTTL(s.Target))
 	}
 	return nil

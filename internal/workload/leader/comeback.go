@@ -23,10 +23,10 @@ import (
 const comesBack script.Reaction = "comes-back"
 
 // comebackProbes returns the probes with the reaction comesBack, one for each way in which a leader's
-// requests can be late. It returns none unless the application is a service whose leader keeps
+// requests can be late. It returns none unless the leader keeps
 // sending the lock's requests, because no other leader is known to have a lease that can run out.
 func comebackProbes(work history.Work) (probes []script.Probe) {
-	if !renews(work) {
+	if !work.Leader.Lock {
 		return nil
 	}
 	add := func(index int, f fault.Fault) {
@@ -41,9 +41,6 @@ func comebackProbes(work history.Work) (probes []script.Probe) {
 	add(classIndex[fault.LockRequests], delayLockRequests(script.Victim))
 	return probes
 }
-
-// renews reports whether the application is a service whose leader keeps sending the lock's requests.
-func renews(work history.Work) bool { return !work.Job && work.Leader.Lock }
 
 // delayLockRequests returns a fault that holds up all of a replica's requests for the lock.
 func delayLockRequests(target int) fault.Fault {
@@ -67,7 +64,7 @@ func (g *group) letBack(end func()) {
 	leader := slices.MaxFunc(g.Replicas(), func(a, b *replica.Replica) int {
 		return cmp.Compare(a.Status().Progress, b.Status().Progress)
 	})
-	if leader.Index() == script.Victim || !renews(g.probe.Profile.Work) {
+	if leader.Index() == script.Victim || !g.probe.Profile.Work.Leader.Lock {
 		end()
 		return
 	}

@@ -1,6 +1,6 @@
 // Package leader probes an application in which only one replica may work at a time. That replica is
-// the leader, and the replicas that wait for its lock are standbys. The application is a service if
-// it works until it is stopped, and a job if it exits when it has done its work, as a migration does.
+// the leader, and the replicas that wait for its lock are standbys. The application is a service, which
+// works until it is stopped. A job, which exits when it has done its work, is left to package tasks.
 //
 // Package replica runs the copies of the application, and restarts each copy when it exits. This
 // package interprets the replicas' lines of output and their requests, and decides when replicas
@@ -30,11 +30,9 @@
 //	rival.go      proves or drops work after the guessed end of a lease
 //	group.go      starts a leader and its standbys, and waits for them
 //	measure.go    the first run, and the profile that is measured from it
-//	parts.go      counts the parts of a job, with a replica that runs alone
 //	work.go       classifies requests, and drops work that had no effect, such as rolled-back writes
 //	lease.go      which requests renew or release the lock
-//	exits.go      whether a replica has failed only because the lock was held
-//	turns.go      whether the replicas take turns, and so have no leader
+//	turns.go      whether the replicas take turns or are a job, and so have no leader
 //
 // The remaining files connect the package to package explore, which schedules the probes and
 // reports the findings. No other file may read the checker's verdicts.

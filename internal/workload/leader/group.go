@@ -11,16 +11,6 @@ import (
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
-// reachesProxy reports whether r has connected to its proxy, or is a service and does so within
-// g.lease. A service that works without waiting for its lock may connect only after its first work.
-// That is a bug for the probes to show, and not a mistake in the set-up. A job gets no such time,
-// because its work could be over before the fault, and the probe would then pass without having tested
-// anything.
-func (g *group) reachesProxy(r *replica.Replica) bool {
-	connected := func() bool { return !r.Unconnected() }
-	return connected() || !g.probe.Profile.Work.Job && g.Until(g.lease, connected)
-}
-
 // startLeader starts r as the first replica, and waits until it works and so is the leader. If r
 // does not get that far, the method stops the script with the likely reason. It also stops the
 // script if r works and does not connect to its proxy. Network faults are injected by the proxy, so
@@ -29,26 +19,18 @@ func (g *group) startLeader(r *replica.Replica) {
 	// After this many exits without work, the application is taken to be unable to start. A single
 	// exit may be bad luck.
 	const exits = 3
-	job := g.probe.Profile.Work.Job
 	limit := g.StartLimit()
 	works := func() bool {
+		// It must do several units, because a single line may match --work by accident. A job may exit
+		// after fewer.
 		s := r.Status()
-		if job {
-			// The caller injects its fault after this wait, and the fault must hit the job while it
-			// still works. A short job may be over as soon as its first request is answered. So stop
-			// waiting after one unit of work, or even when a request that is meant as work has been
-			// sent and has no reply yet.
-			return s.Units > 0 || g.AttemptsWork()
-		}
-		// A service must do several units, because a single line may match --work by accident. Also
-		// accept an exit after fewer units. In the first run, the job variable is false even for a
-		// job, because nothing has been measured yet, and a short job may do only one or two units.
 		return s.Units >= replica.FirstUnits || s.Units > 0 && s.Exits > 0
 	}
 	r.Start()
 	g.Until(limit, func() bool { return works() || r.Status().Exits >= exits })
 	switch {
-	case works() && !g.reachesProxy(r):
+	case works() && !g.Until(g.lease, func() bool { return !r.Unconnected() }):
+		// It gets some time, because to work before connecting is a bug, and no mistake in the set-up.
 		g.Stop(g.Failure(r, replica.BypassedMessage))
 	case works():
 	case r.Status().Exits >= exits:
@@ -69,15 +51,9 @@ func (g *group) startLeader(r *replica.Replica) {
 // standBy starts the given replicas as standbys, and waits until they could take over. A standby can
 // do so once it has asked for the lock, and has run for the measured time that a standby needs to
 // get ready (history.Work.Ready).
-//
-// For a job, standBy does not wait, because the leader would finish its work before the fault is
-// injected. The standbys of a job therefore start at about the same time as the fault.
 func (g *group) standBy(replicas ...*replica.Replica) {
 	for _, r := range replicas {
 		r.Start()
-	}
-	if g.probe.Profile.Work.Job {
-		return
 	}
 	g.AwaitAsking(g.StartLimit()+g.probe.Profile.Work.Ready.D(), replicas)
 	g.awaitReady(replicas...)

@@ -25,10 +25,10 @@ import (
 const cutOff script.Reaction = "cut-off"
 
 // lateReplyProbes returns a probe with the reaction cutOff for each of the given requests, which the
-// victim sends in the given step. It returns none unless the application is a service whose leader
+// victim sends in the given step. It returns none unless the leader
 // keeps sending the lock's requests, because no other application is known to count a lease.
 func lateReplyProbes(work history.Work, step string, requests ...fault.Trigger) (probes []script.Probe) {
-	if !renews(work) {
+	if !work.Leader.Lock {
 		return nil
 	}
 	for i, t := range requests {

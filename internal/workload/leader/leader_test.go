@@ -44,14 +44,6 @@ func service(bug, address, lock string) {
 	if program := electors[bug]; program != nil {
 		program(address, lock)
 	}
-	if bug == "only-reports" { // a job that uses its server only when its work is done
-		for range 8 {
-			fmt.Println("tick")
-			time.Sleep(50 * time.Millisecond)
-		}
-		_, _ = apptest.Ask(address, "SET", lock, "done", "NX", "PX", "1") // nothing depends on the reply
-		os.Exit(0)
-	}
 	var until atomic.Pointer[time.Time]
 	until.Store(new(time.Time))
 	go func() {
@@ -149,131 +141,36 @@ func checkFolder(t *testing.T, s *explore.Summary) {
 	}
 }
 
-func TestJobs(t *testing.T) {
+// The replicas of the second job fail beside each other, and the third outlasts the first run.
+func TestJobIsToldToUseTask(t *testing.T) {
 	t.Parallel()
-	const work = "echo tick; sleep 1; echo tick"
-	apptest.SideBySide(t, map[string]verdict.Status{
-		"flock {shared}/lock sh -c '" + work + "'": verdict.OK,
-		"flock {dir}/lock sh -c '" + work + "'":    verdict.Violation,
-	}, func(t *testing.T, job string, want verdict.Status) {
-		s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together", "leader/0/crash")
-		if err != nil {
-			t.Fatal(err)
+	apptest.SideBySide(t, map[string]bool{
+		"echo job begins; sleep 0.3; echo job ends":                                                           false,
+		"echo job begins; sleep 0.3; echo job ends; ! mkdir {shared}/failed":                                  true,
+		"test -e {shared}/end || for i in $(seq 45); do echo job begins; sleep 0.1; done; touch {shared}/end": true,
+	}, func(t *testing.T, job string, isSlow bool) {
+		if isSlow {
+			slow.Test(t)
 		}
-		apptest.SkipIfStalled(t, s)
-		got, why := s.Verdict()
-		if got != want || !s.Profile.Work.Job || s.Profile.Work.Once > 0 {
-			t.Errorf("got %s %s, and %+v", got, why, s.Profile.Work)
+		a := subjects.Application{Command: []string{"flock", "{shared}/lock", "sh", "-c", job}, Work: `^job (begins|ends)[(]?\(?`}
+		a.TTL = history.Duration(3 * time.Second)
+		_, err := apptest.Run(t, "none", a, "in-turn")
+		const want = `locksim probe --backend none --ttl 3s --task '^job (?:begins|ends)[(]?\(?' -- flock `
+		if !errors.Is(err, executor.ErrSetup) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v", err)
 		}
 	})
 }
 
-// The second replica of the first run does the job too, since it has looked too early. Later ones find nothing to do.
-// Each process prints other lines, as if it did another part of the job.
-func TestJobThatRunsTwiceAtFirstIsStillDoneOnce(t *testing.T) {
-	slow.Test(t)
+// A standby may leave its retries to the supervisor, whatever it says when it gives up.
+func TestStandbyMayFailWhileTheLockIsHeld(t *testing.T) {
 	t.Parallel()
-	const job = "test -e {shared}/done && exit; " +
-		"flock {shared}/lock sh -c 'for i in 1 2 3 4 5 6; do echo tick $$; sleep 0.25; done; touch {shared}/done'"
-	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together")
+	const program = "exec 9>{shared}/lock; flock -n 9 || { echo error: duplicate key $$; exit 1; }; while :; do echo tick; sleep 0.1 9>&-; done"
+	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", program}, Work: "tick"}, "together")
 	if err != nil {
 		t.Fatal(err)
 	}
-	apptest.SkipIfStalled(t, s)
-	if got := apptest.Violations(s); s.Profile.Work.Once == 0 || !strings.Contains(got, "ran-twice") || strings.Contains(got, "stuck") {
-		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
-	}
-}
-
-// The first two processes fail at the end of their work, as those of a job do that free each other's lock.
-func TestJobThatFailsAtFirstIsNoService(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	const job = "flock {shared}/lock sh -c 'cd {shared}; test -e done && exit; " +
-		"for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; mkdir 1 || mkdir 2 && exit 1; touch done'"
-	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "in-turn")
-	if err != nil {
-		t.Fatal(err)
-	}
-	apptest.SkipIfStalled(t, s)
-	if w := s.Profile.Work; !w.Job || w.Once == 0 {
-		t.Errorf("measured %+v", w)
-	}
-}
-
-// Each replica does the first of two batches that is left, and prints the same lines. Later ones find nothing to do.
-func TestJobWithABacklogRepeatsNothing(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	const job = "flock {shared}/lock sh -c 'for b in a b; do test -e {shared}/$b && continue; " +
-		"for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; touch {shared}/$b; break; done'"
-	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together")
-	if err != nil {
-		t.Fatal(err)
-	}
-	apptest.SkipIfStalled(t, s)
-	if got := apptest.Violations(s); s.Profile.Work.Parts != 2 || got != "" {
-		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
-	}
-}
-
-// The job looks for its marker before it takes the lock, and so runs twice. The first replica never exits once
-// the job is done, so a run of that replica alone does not show how many parts the job has.
-func TestRepeatedJobWhosePartsAreUnknownIsNotOK(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	const job = "test -e {shared}/done && { test {name} = replica-0 && exec sleep 600; exit 0; }; " +
-		"flock {shared}/lock sh -c 'for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; touch {shared}/done'"
-	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "in-turn")
-	if err != nil {
-		t.Fatal(err)
-	}
-	apptest.SkipIfStalled(t, s)
-	if got, _ := s.Verdict(); got == verdict.OK {
-		t.Errorf("the verdict is OK, with %+v", s.Profile.Work)
-	}
-}
-
-// The backlog outlasts the first run, so the job seems to have work at all times. A probe then drains it.
-func TestDrainedBacklogIsNoStuckLock(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	const job = "flock {shared}/lock sh -c 'for b in a b c d; do test -e {shared}/$b && continue; " +
-		"for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; touch {shared}/$b; break; done'"
-	app := subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick", TTL: history.Duration(3 * time.Second)}
-	s, err := apptest.Run(t, "none", app, "in-turn")
-	if err != nil {
-		t.Fatal(err)
-	}
-	apptest.SkipIfStalled(t, s)
-	if got, parts := apptest.Violations(s), s.Probes[0].Params.Profile.Work.Parts; got != "" || parts != 4 {
-		t.Errorf("got %q with %d parts, and measured %+v", got, parts, s.Profile.Work)
-	}
-}
-
-// The job skips its work while the lock is held, and a crash leaves it held. That looks like the end of a backlog.
-func TestStuckLockIsNoDrainedBacklog(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	const job = "mkdir {shared}/lock || exit 0; for i in 1 2 3 4 5 6; do echo tick; sleep 0.25; done; rmdir {shared}/lock"
-	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "leader/0/crash")
-	if err != nil {
-		t.Fatal(err)
-	}
-	apptest.SkipIfStalled(t, s)
-	if got := apptest.Violations(s); !strings.Contains(got, "stuck") {
-		t.Errorf("got %q, and measured %+v", got, s.Profile.Work)
-	}
-}
-
-// No fault of the network reaches a job that has its lock from elsewhere, and connects only after its work.
-func TestJobThatConnectsLastIsRefused(t *testing.T) {
-	t.Parallel()
-	command := []string{"flock", "{shared}/lock", os.Args[0], serviceFlag, "only-reports", "{address}", "{lock}"}
-	_, err := apptest.Run(t, backend.TCPPrefix+apptest.StartStore(t), subjects.Application{Command: command, Work: "^tick"}, "leader/0/partition")
-	if !errors.Is(err, executor.ErrSetup) || !strings.Contains(err.Error(), "gets its lock without") {
-		t.Errorf("got %v", err)
-	}
+	apptest.CheckKinds(t, s, "")
 }
 
 // The process that is killed may be the one that locks, the one that works, or only a launcher.

@@ -18,7 +18,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
-	"github.com/lockproof/lockproof/linearizability/limits"
 )
 
 // settleTime is how long a replica may go on sending one-time requests, such as those that set up a
@@ -28,9 +27,9 @@ const settleTime = time.Second
 
 // firstRun is the script of the first run. It starts the victim as the leader and the contender as a
 // standby, and watches them until the leader has renewed the lock and the standby is seen to wait for
-// the lock. If the leader exits, as a job does, firstRun also gives the standby the time to work.
+// the lock.
 func (g *group) firstRun() {
-	// leastWatch is how long the replicas are watched in any case, so that a short job can finish.
+	// leastWatch is how long the replicas are watched in any case, so that a short job is recognized.
 	const leastWatch = 3 * time.Second
 	// longestWatch limits the wait for a renewal, because one may never come. For example, a lock
 	// that lasts as long as its connection needs no renewals.
@@ -40,7 +39,7 @@ func (g *group) firstRun() {
 	g.standBy(contender)
 	since := g.Now() + settleTime
 	exited := func() bool { return victim.Status().Exits > 0 }
-	g.Wait(max(leastWatch, g.lease))
+	g.WaitFor(max(leastWatch, g.lease), func() bool { return victim.Status().Exits > victim.Status().Failures })
 	if g.app.Lease == history.Fixed {
 		// The declaration is wrong if the standby is still kept out well after the lease; see extendsLease.
 		g.WaitFor(g.lease, func() bool { return exited() || contender.Status().Units > 0 })
@@ -72,27 +71,10 @@ func (g *group) firstRun() {
 	if contender.Status().Units > 0 && !exited() {
 		g.Until(longestWatch, g.Progressed(victim))
 	}
-	if exited() {
-		// The application may be a job. Keep the victim from restarting, and see what the contender
-		// does with a free lock. Wait until the contender works or has exited twice more. Its
-		// current process may have asked while the lock was still held, and may exit for that
-		// reason. Only the process that is started after that exit is sure to ask after the victim
-		// has gone.
-		failed := victim.Status().Failures > 0
+	if victim.Status().Failures > 0 {
+		// A bug may make the replicas of a job fail beside each other. Alone, the contender can finish it.
 		g.Kill(victim)
-		if failed {
-			// A bug may make replicas fail beside each other. Let the contender finish, now that it is alone.
-			g.Until(longestWatch, func() bool { s := contender.Status(); return s.Exits > s.Failures })
-		}
-		gone, before := g.Now(), contender.Status().Exits
-		exitedTwice := func() bool { return contender.Status().Exits > before+1 }
-		g.Until(replica.FirstStartLimit, func() bool { return contender.Status().Units > 0 || exitedTwice() })
-		// A process that ran beside the victim may have worked only because of a bug. So it takes a later one
-		// to show that the job can be repeated. None comes if the contender turns out to be a service.
-		g.Until(leastWatch+2*replica.RestartDelay, func() bool {
-			s := contender.Status()
-			return s.Started > gone && s.Progress > s.Started || exitedTwice()
-		})
+		g.Until(2*leastWatch, func() bool { return contender.Status().Exits > contender.Status().Failures })
 	}
 }
 
@@ -129,55 +111,35 @@ func (g *group) measure(r *executor.Result) error {
 	m := &g.probe.Profile
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	work := &m.Work
-	exit := first(r.History, history.OpExit, victim.Index())
-	// A bug may have made the victim fail, so any process that has finished its work shows a job.
-	processes := lifetimes(r.History)
-	work.Job = exit.Phase == history.OK || slices.ContainsFunc(processes, (*lifetime).finished)
 	g.measureLock(r)
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	began, last, every := firstWork(r.History)
-	// A unit of work may be recorded up to WorkSlack late, so the checker cannot trust an overlap
-	// that is not longer than that. Two replicas cannot overlap for longer than one of them works.
-	// So if the work is not much longer than WorkSlack, even a broken lock would pass every probe.
-	if time.Duration(last-began) <= 2*limits.WorkSlack {
-		return g.Failure(victim, "the program works only for an instant, in which no overlap could show; "+
-			"--work must match at its beginning and at its end, at least 0.2s apart")
-	}
 
 	// Measure how often the leader renews and works, and how long a replica needs to start.
 	events := c.leaseEvents(r.History, r.Requests)
 	asked := first(events, history.OpRequest, contender.Index())
 	succeeds := first(r.History, history.OpWork, contender.Index()).At > 0 // the contender has worked too
-	renewsUntil := last
-	if work.Job { // its release may reach the proxy before its last line is read, and is no renewal
-		renewsUntil -= int64(limits.WorkSlack)
-	}
-	m.RenewEvery = renewalInterval(events, victim.Index(), began, renewsUntil)
+	m.RenewEvery = renewalInterval(events, victim.Index(), began, last)
 	work.Every = every
 	work.Startup = history.Duration(began - first(r.History, history.OpStart, victim.Index()).At)
 	work.Ready = max(work.Startup, history.Duration(asked.At-first(r.History, history.OpStart, contender.Index()).At))
 	// A service is taken to renew its lease, unless the user says otherwise.
-	m.Renewed = !work.Job && g.app.Lease != history.Fixed || extendsLease(*m, r.History, events, began, last)
+	m.Renewed = g.app.Lease != history.Fixed || extendsLease(*m, r.History, events, began, last)
 	work.AmbiguousWork = g.Secrets().String(c.Learned())
-	work.FailsIfHeld = c.failsIfHeld(r.History, r.Requests, work.Job)
+	// A standby that is refused may exit with an error, and leave the retry to its supervisor.
+	if !succeeds {
+		replica.LearnHeldError(work, r.History)
+	}
 
 	// Find out whether the leader keeps sending the lock's requests, other requests, or both, and
 	// the same for a standby. Later probes aim faults only at such requests, because a fault that
 	// waits for a request which never comes would not fire.
-	if work.Job {
-		work.Leader = c.traffic(r.Requests, victim.Index(), time.Duration(began)+2*limits.WorkSlack, exit.Time())
-	} else {
-		work.Leader = c.traffic(r.Requests, victim.Index(), time.Duration(began)+settleTime, r.Params.End)
-		work.Standby = c.traffic(r.Requests, contender.Index(), asked.Time()+settleTime, r.Params.End)
-	}
+	work.Leader = c.traffic(r.Requests, victim.Index(), time.Duration(began)+settleTime, r.Params.End)
+	work.Standby = c.traffic(r.Requests, contender.Index(), asked.Time()+settleTime, r.Params.End)
 	switch {
 	case contender.Status().Asked == 0 && !succeeds:
 		return g.Failure(contender, replica.NeverAsksMessage)
-	case work.Job && (!succeeds || endsIdle(processes)):
-		// The contender found nothing to do, once the job had been finished. So the job is done only
-		// once, as a migration is. Work.Once records that, as the time that the work took.
-		work.Once = history.Duration(last - began)
-	case !work.Job && succeeds:
+	case succeeds:
 		// Two replicas of a service have worked without a fault. Unless a mistake in the set-up
 		// explains that, the checker will report a violation.
 		return g.explainTwoWorkers(r)
@@ -185,37 +147,18 @@ func (g *group) measure(r *executor.Result) error {
 	return nil
 }
 
-// endsIdle reports whether the last of the processes that has worked or exited has exited successfully,
-// without any work.
-func endsIdle(processes []*lifetime) bool {
-	for _, l := range slices.Backward(processes) {
-		if l.firstWork > 0 || l.exit.At > 0 {
-			return l.firstWork == 0 && l.exit.Phase == history.OK
-		}
-	}
-	return false
-}
-
 // measureLock finds the pattern that matches the lock's requests, and the length of the lease, and
 // stores both in g.probe.Profile. It also gives the pattern to the classifier g.requests.
 func (g *group) measureLock(r *executor.Result) {
 	c := g.requests
 	m := &g.probe.Profile
-	_, last, _ := firstWork(r.History)
-	waitedUntil := max(last, first(r.History, history.OpWork, script.Contender).At)
 	// Drop the units of work, and the requests that only maintain a connection, such as pings.
 	// IsLockRequest is true for all other requests, because the lock's pattern is not known yet.
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.IsLockRequest(q) })
 	// Select the standby's requests, from which lockPattern guesses the lock's name. The standby of
 	// a service does little but poll the lock, so its most frequent request should contain that
 	// name.
-	polls := slices.DeleteFunc(slices.Clone(requests), func(q wire.Request) bool {
-		// The standby of a job sends many other requests. It may exit, be restarted and repeat its
-		// start-up requests, and it may later run the job itself. So for a job, keep only the
-		// requests that ask for an expiry and were sent before the leader's work ended, or its own began.
-		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > waitedUntil)
-		return q.Client != script.Contender || incidental
-	})
+	polls := slices.DeleteFunc(slices.Clone(requests), func(q wire.Request) bool { return q.Client != script.Contender })
 	m.Work.LockRequests = g.ForAnyProbe(c.lockPattern(requests, polls))
 	c.SetLock(regexp.MustCompile(m.Work.LockRequests))
 	m.Work.EndsWithProcess = slices.ContainsFunc(requests, mayEndWithProcess)

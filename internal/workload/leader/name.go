@@ -120,7 +120,7 @@ func requestOf(p script.Probe, m workload.Mechanism, client int) string {
 		return workload.ClockReading
 	case p.Fault.Effect == fault.KillMain:
 		return string(orphanedTrigger)
-	case !p.HasFault(), !stuck && (p.Reaction == script.CutsIn || p.Reaction == script.CutsInAndLeaves):
+	case !p.HasFault(), !stuck && p.Reaction == script.CutsIn:
 		return atRace
 	case !stuck && p.Reaction == cutOff:
 		return atLateGrant
@@ -163,8 +163,6 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return "A replica fails without any fault"
 	case s.Kind == verdict.ShortLease:
 		return "The lease is shorter than --ttl"
-	case s.Kind == verdict.RanTwice:
-		return cause + " makes a finished job run again"
 	case s.Kind == verdict.EarlyTakeover, takesOverEarly(r, s):
 		return verdict.EarlyTakeover.Describe().Title
 	case s.Kind == verdict.Overwrite:
@@ -246,9 +244,8 @@ func hitByOwnDelay(r *executor.Result, s verdict.Symptom) bool {
 // contract c says whether the application's lock has a lease.
 func causeOf(p script.Probe, c history.Contract) string {
 	// The lock's requests are all those that are not known to be work. Call them renewals only if the
-	// lock has a lease, and the application is not a job. The requests of a job may have any other
-	// purpose.
-	renews := c.Lease == history.Renewed && !p.Profile.Work.Job
+	// lock has a lease.
+	renews := c.Lease == history.Renewed
 	cause := cmp.Or(p.Fault.Effect.Noun(), "a start without any fault")
 	switch {
 	case p.Point.Step == Starting:
@@ -257,8 +254,6 @@ func causeOf(p script.Probe, c history.Contract) string {
 		cause += " in a takeover"
 	case p.Point.Step == Standby:
 		cause += " in a standby"
-	case p.Point.Step == Waiting:
-		cause += " to a waiting replica"
 	case p.Fault.Class == fault.WorkRequests:
 		cause += " during the work"
 	case p.Fault.Class == fault.LockRequests && renews:

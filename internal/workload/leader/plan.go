@@ -14,7 +14,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
@@ -33,9 +32,6 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	e := &planner{Exploration: exploration}
 	if err := e.MeasureApplication(ctx, MeasureCrash, e.planEarly, e.needsTakeover); err != nil {
 		return err
-	}
-	if hasUnknownParts(e.Calm) {
-		e.Incomplete = partsUnknown
 	}
 	e.checkDeclaration()
 	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
@@ -59,10 +55,7 @@ func MeasureCrash(
 	// A standby that never got the lock may not have been ready yet. It may first have to copy the
 	// leader's state, for example. So try again with a much longer Work.Ready, which is how long a
 	// probe lets a standby run before it crashes the leader.
-	//
-	// There is no second try for a job, because the probes of a job do not wait for its standbys to be
-	// ready.
-	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock && crash.Params.Contract.Lease != history.Permanent
+	mayNotBeReady := takeover == 0 && !crash.Outcome.StandbyTookLock && crash.Params.Contract.Lease != history.Permanent
 	if mayNotBeReady && strict {
 		// With --strict, the missed takeover is reported as a violation even if a later crash has a
 		// takeover. Play the same crash once more, because that violation is confirmed only if it
@@ -131,7 +124,7 @@ func crashLeader(
 	var takeover scenario.Duration
 	var crashed bool
 	crash, err := replica.PlayCrash(ctx, play, s, func(r *executor.Result) bool {
-		takeover, crashed = measureTakeover(m.Work, r.History)
+		takeover, crashed = measureTakeover(r.History)
 		return crashed
 	})
 	if err == nil && !crashed {
@@ -143,15 +136,13 @@ func crashLeader(
 
 // measureTakeover returns how long a takeover took, or 0 if there was none. The time begins at the
 // victim's last request, which is taken to be the last renewal of its lease. It ends when another
-// replica makes progress, which usually means that it works (see worklog.Progress).
+// replica works.
 //
 // The second result is true only if the victim was killed while it was still the leader.
-func measureTakeover(work history.Work, h history.Events) (takeover scenario.Duration, crashed bool) {
+func measureTakeover(h history.Events) (takeover scenario.Duration, crashed bool) {
 	var renewed int64
-	advances := worklog.Progress(work)
 	for _, e := range h {
 		victim := e.Client == script.Victim
-		advanced := advances(e) // the function keeps state, so it must see every event
 		switch {
 		case victim && e.Op == history.OpRequest:
 			renewed = e.At
@@ -162,7 +153,7 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 			// If the victim sent no request, count from its crash.
 			renewed = cmp.Or(renewed, e.At)
 			crashed = true
-		case !victim && advanced:
+		case !victim && e.Op == history.OpWork:
 			return max(1, scenario.Duration(e.At-renewed)), crashed
 		}
 	}
@@ -178,9 +169,8 @@ func probesOfFirstRun(calm *executor.Result) (probes []script.Probe, cut bool) {
 	return slices.Concat(
 		Probes(work, Params(calm.Scenario).TTL),
 		lateReplyProbes(work, Leader, renewalSite(leading)),
-		StartProbes(sites, work.Job),
+		StartProbes(sites),
 		lateReplyProbes(work, Starting, sites...),
-		waitingProbes(work, idleSites(calm)),
 	), cut
 }
 
@@ -225,19 +215,18 @@ func (e *planner) planFaults() {
 
 // CheckName returns an error if the name can select no probe of any application with a leader.
 func (Workload) CheckName(name string) error {
-	// A service that sends requests of every class has all probes, except for some at the start of a job.
+	// A service that sends requests of every class has all probes.
 	all := history.Traffic{Lock: true, Work: true}
 	work := history.Work{Leader: all, Standby: all}
 	request := fault.Trigger{Nth: 1}
 	possible := slices.Concat(
 		[]script.Probe{{Script: replica.InTurn}, {Script: replica.Together}},
 		Probes(work, time.Second), // no name depends on the lease
-		StartProbes([]fault.Trigger{request}, true),
+		StartProbes([]fault.Trigger{request}),
 		TakeoverProbes([]fault.Trigger{request}),
 		lateReplyProbes(work, Leader, request),
 		lateReplyProbes(work, Starting, request),
 		lateReplyProbes(work, Takeover, request),
-		waitingProbes(history.Work{Once: 1}, []fault.Trigger{request}),
 	)
 	return workload.CheckName(name, possible, "an application with a leader")
 }
@@ -276,25 +265,6 @@ func startSites(requests []wire.Request) (sites []fault.Trigger, cut bool) {
 	return sites, false
 }
 
-// idleSites is like startSites, for the requests of the last process that found nothing to do in the run
-// without faults. That process did not have to wait, so none of its requests is a poll.
-func idleSites(calm *executor.Result) (sites []fault.Trigger) {
-	for _, l := range slices.Backward(lifetimes(calm.History)) {
-		if l.firstWork > 0 || l.exit.Phase != history.OK {
-			continue
-		}
-		seen := map[string]int{} // the number of requests with each operation so far
-		for _, q := range calm.Requests {
-			if l.hasSent(q) && !q.Background && len(sites) < maxStartSites {
-				seen[q.Op]++
-				sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
-			}
-		}
-		break
-	}
-	return sites
-}
-
 func hasOp(requests []wire.Request, op string) bool {
 	return slices.ContainsFunc(requests, func(q wire.Request) bool { return q.Op == op })
 }
@@ -324,10 +294,6 @@ func takeoverRequests(crash *executor.Result) (requests []wire.Request) {
 //   - starting: those of the victim before its first unit of work;
 //   - leading: those of the victim from then until its first exit;
 //   - waiting: those of the other replicas.
-//
-// In a service, only the requests before the first unit of work get probes of their own. A job sends
-// only a few requests in all, so there is time to probe its later requests too. So for a job, the first
-// list includes the second.
 func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Request) {
 	// firstEventAt returns the time of the victim's first event with the given op. If there is no such
 	// event, it returns the end of the run.
@@ -349,9 +315,6 @@ func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Req
 		case q.Sent < exits:
 			leading = append(leading, q)
 		}
-	}
-	if calm.Scenario.Probe.Profile.Work.Job {
-		starting = append(starting, leading...)
 	}
 	return starting, leading, waiting
 }
@@ -410,7 +373,7 @@ func (e *planner) noteSlowStandby() {
 		e.Seen = append(e.Seen,
 			"no takeover by a standby that had just started, which may not have been ready; --strict makes that a violation")
 	}
-	if ready := e.Profile.Work.Ready.D(); ready > limits.StartupTime && !e.Profile.Work.Job {
+	if ready := e.Profile.Work.Ready.D(); ready > limits.StartupTime {
 		e.NoteNotTested("a takeover by a standby that has run for less than "+humanize.Duration(ready),
 			"it was not seen to be ready sooner, so an earlier crash of the leader may leave nobody working")
 	}

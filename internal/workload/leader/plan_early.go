@@ -39,8 +39,7 @@ func guess(p history.Params) workload.Guess {
 // needsTakeover reports whether the waits of p or its verdict depend on the time of a takeover. Without a
 // fault, they do only for a service whose lease is unknown, which must be watched for longer than that.
 func (e *planner) needsTakeover(p script.Probe) bool {
-	params := Params(e.Calm.Scenario)
-	return p.HasFault() || !params.Profile.Work.Job && !params.Contract.Lease.Expires()
+	return p.HasFault() || !Params(e.Calm.Scenario).Contract.Lease.Expires()
 }
 
 // Revise gives r what the crash has shown of the profile m. The rest of r's profile stays, because it comes

@@ -47,18 +47,14 @@ func TestWhichProbesNeedTheTakeover(t *testing.T) {
 	race := script.Probe{Point: script.Point{Step: Starting}, Fault: fault.Fault{Effect: fault.DelayRequest}}
 	for name, c := range map[string]struct {
 		probe    script.Probe
-		job      bool
 		declared history.Duration
 		want     bool
 	}{
-		"job without a fault":        {together, true, 0, false},
-		"race of a job":              {race, true, 0, true},
-		"crash of a job":             {crashProbe(history.Profile{}), true, second, true},
-		"service with a known lease": {together, false, second, false},
-		"service without one":        {together, false, 0, true},
-		"race of a service":          {race, false, second, true},
+		"service with a known lease": {together, second, false},
+		"service without one":        {together, 0, true},
+		"race of a service":          {race, second, true},
 	} {
-		e := planner{replica.Planner{Calm: emptyRun(c.declared, history.Profile{Work: history.Work{Job: c.job}})}}
+		e := planner{replica.Planner{Calm: emptyRun(c.declared, history.Profile{})}}
 		if got := e.needsTakeover(c.probe); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}

@@ -28,7 +28,7 @@ func TestMeasureTakeover(t *testing.T) {
 		"it had given up":     {history.Events{renews, exit(20, history.Fail), exit(30, history.Info), works}, 0, false},
 		"it had been deposed": {history.Events{renews, works, exit(50, history.Info)}, 30, false},
 	} {
-		if got, crashed := measureTakeover(history.Work{}, c.h); got != c.want || crashed != c.crashed {
+		if got, crashed := measureTakeover(c.h); got != c.want || crashed != c.crashed {
 			t.Errorf("%s: got %d, %t", name, got, crashed)
 		}
 	}
@@ -36,13 +36,12 @@ func TestMeasureTakeover(t *testing.T) {
 
 func TestOnlyALeaseIsRenewed(t *testing.T) {
 	for _, c := range []struct {
-		lease     history.LeaseKind
-		job, want bool
-	}{{history.Renewed, false, true}, {history.Renewed, true, false}, {"", false, false}} {
+		lease history.LeaseKind
+		want  bool
+	}{{history.Renewed, true}, {"", false}} {
 		r := &executor.Result{}
 		r.Params.Contract.Lease = c.lease
 		r.Scenario.Probe = &script.Probe{Fault: fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Class: fault.LockRequests}}}
-		r.Scenario.Probe.Profile.Work.Job = c.job
 		if title := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.Stuck}); strings.Contains(title, "renewal") != c.want {
 			t.Errorf("%+v: %s", c, title)
 		}

@@ -31,14 +31,10 @@ import (
 // profile in the result's Scenario.Probe. That profile lacks the time of a takeover, which only a run
 // with a crash can show.
 func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error) {
-	if s.Probe.Profile.Work != (history.Work{}) {
-		return play(ctx, app, s, backends, (*group).playScript)
+	if s.Probe.Profile.Work == (history.Work{}) {
+		return play(ctx, app, s, backends, (*group).firstRun)
 	}
-	r, err := play(ctx, app, s, backends, (*group).firstRun)
-	if err == nil && seemsToRepeat(r) {
-		err = measureParts(ctx, app, r, backends)
-	}
-	return r, err
+	return play(ctx, app, s, backends, (*group).playScript)
 }
 
 // play is like Play, but its script is the function steps.
@@ -77,6 +73,8 @@ type group struct {
 	*replica.Group
 	// app is the application under test, as the user has described it.
 	app *subjects.Application
+	// backend is the name of the backend.
+	backend string
 	// probe is the probe that is being played; see replica.Group.Probe.
 	probe *script.Probe
 	// lease is the length of the application's lease, or a substitute if the length is unknown; see
@@ -99,6 +97,9 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 		return nil, fmt.Errorf("%w: on this backend, --work must say which lines of output, or which requests, are work; "+
 			"a scheduler or a queue takes neither --work nor --lease", executor.ErrSetup)
 	}
+	if s.Probe.Profile.Work.Job { // the scenario was saved by an earlier version
+		return nil, refuseJob(app, s.Backend)
+	}
 	c, err := replica.NewClassifier(app.Work, s.Probe.Profile.Work, replicas.Secrets())
 	if err != nil {
 		return nil, err
@@ -106,11 +107,12 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	g := &group{
 		Group:    replicas,
 		app:      app,
+		backend:  s.Backend,
 		probe:    replicas.Probe(),
 		lease:    Params(s).TTL,
 		requests: &classifier{Classifier: c, secrets: replicas.Secrets(), declaredLease: app.TTL.D()},
 	}
-	return g, replica.Validate(*g.probe, Starting, Takeover, Waiting, Leader, Standby, replica.Server)
+	return g, replica.Validate(*g.probe, Starting, Takeover, Leader, Standby, replica.Server)
 }
 
 // lineOp says whether a line that a replica has printed is a unit of work or ordinary output.
@@ -151,6 +153,9 @@ func (g *group) addLeases(r *executor.Result) error {
 	// a run in which the host stalled for long. A stall can let a lease expire, and then the work
 	// changes hands even if there is a leader.
 	steady := r.Counters.Stalled < limits.LongStall(g.lease)
+	if isJob(r.History, g.Measures()) && (g.Measures() || !g.probe.Profile.Permanent) {
+		return refuseJob(g.app, g.backend)
+	}
 	// The first run is examined even if it stalled. If turns went unnoticed there, the checker could
 	// report two leaders, and that false violation would end the whole test (see replica.Measure). A
 	// mistaken set-up error does less harm, because it does not blame the lock.
@@ -166,16 +171,9 @@ func (g *group) addLeases(r *executor.Result) error {
 			return err
 		}
 	}
-	// Some jobs exit with an error if they find the lock held. The checker excuses such an exit only if
-	// the profile has FailsIfHeld. The first run may have missed this behavior, if no replica found the
-	// lock held then. So look for such exits in every run.
-	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
-		w.FailsIfHeld = true
-	}
 	if g.rival != nil {
 		hideRivalDelay(r.Requests)
 	}
-	c.markExits(r.History, r.Requests)
 	c.completeWork(r.History, r.Requests)
 	r.AddEvents(c.leaseEvents(r.History, r.Requests))
 	r.AddEvents(c.lateGrants(&r.Params, r.History, r.Requests))

@@ -22,9 +22,6 @@ const (
 	Starting = "starting"
 	// Takeover is like Starting, but a leader has crashed before and left its expired lock behind.
 	Takeover = "takeover"
-	// Waiting means that the fault hits the victim of a job that is done only once, when the victim
-	// has waited for another replica to finish that job.
-	Waiting = "waiting"
 	// Leader means that the fault hits the victim while it is the leader.
 	Leader = "leader"
 	// Standby means that the fault hits the victim while another replica is the leader.
@@ -51,19 +48,14 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: replica.Amount(info, lease)}
 		switch {
 		case effect == fault.HalfOpen:
-			// This fault tests a replica that waits, so only a standby of a service gets it. A leader whose
+			// This fault tests a replica that waits, so only a standby gets it. A leader whose
 			// lock ends with its connection could not know that it has lost the lock.
-			if !work.Job {
-				probes = append(probes, probesOf(f, Standby, work.Standby)...)
-			}
+			probes = append(probes, probesOf(f, Standby, work.Standby)...)
 		case live.Lacks{live.Tasks: true}.Check(f) != nil:
 			// The fault needs tasks, or only the simulator can inject it, so it gets no probe.
 		case info.OnStore():
 			f.Target = fault.Store
 			probes = append(probes, probesOf(f, replica.Server, history.Traffic{})...)
-		case work.Job:
-			// A job gets no probes in the step Standby, because its replicas stand by only briefly.
-			probes = append(probes, probesOf(f, Leader, work.Leader)...)
 		default:
 			probes = slices.Concat(probes, probesOf(f, Leader, work.Leader), probesOf(f, Standby, work.Standby))
 		}
@@ -139,10 +131,8 @@ func takesLockByClock(f fault.Fault, step string) bool {
 }
 
 // StartProbes returns the probes of the step Starting. Each element of the requests parameter aims
-// a fault at one of the lock's requests. For a service, these are the requests before its first unit
-// of work. For a job, they include the later ones too. The job parameter says whether the
-// application is a job.
-func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
+// a fault at one of the lock's requests before the first unit of work.
+func StartProbes(requests []fault.Trigger) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}
 		probes = append(probes, script.Probe{
@@ -154,10 +144,6 @@ func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	for i, t := range requests {
 		// Delay the request while the contender tries to take the lock.
 		add(i+1, fault.DelayRequest, t, script.CutsIn)
-		if job {
-			// Delay the request until the contender has done the whole job and exited.
-			add(i+1, fault.DelayRequest, t, script.CutsInAndLeaves)
-		}
 		// Reset the connection before the reply arrives.
 		add(i+1, fault.ResetReply, t, script.Stays)
 		// Crash the victim once the server has applied the request.
@@ -172,26 +158,11 @@ func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 // leader. Each probe delays one of these requests while the contender tries to take the lock, to show
 // whether the takeover is atomic.
 func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
-	for _, p := range StartProbes(requests, false) {
+	for _, p := range StartProbes(requests) {
 		if p.Reaction == script.CutsIn {
 			p.Point.Step = Takeover
 			probes = append(probes, p)
 		}
-	}
-	return probes
-}
-
-// waitingProbes returns the probes of the step Waiting. Each element of the requests parameter aims a
-// fault at one of the requests of a replica that finds nothing to do. The fault is an error reply, which
-// reaches the application, whereas its client library may hide a broken connection. A replica must not
-// take that error to mean that the job is still to be done.
-func waitingProbes(work history.Work, requests []fault.Trigger) (probes []script.Probe) {
-	if work.Once == 0 {
-		return nil
-	}
-	for i, t := range requests {
-		f := fault.Fault{Effect: fault.ErrorReply, Target: script.Victim, Trigger: t}
-		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: Waiting, Index: i + 1}, Fault: f})
 	}
 	return probes
 }

@@ -14,7 +14,7 @@ import (
 
 func TestProbesAreWholeProduct(t *testing.T) {
 	both, names := history.Traffic{Lock: true, Work: true}, map[string]bool{}
-	for _, p := range append(Probes(history.Work{Leader: both, Standby: both}, time.Second), StartProbes([]fault.Trigger{{Nth: 1}}, true)...) {
+	for _, p := range append(Probes(history.Work{Leader: both, Standby: both}, time.Second), StartProbes([]fault.Trigger{{Nth: 1}})...) {
 		if err := errors.Join(replica.Validate(p, Starting, Leader, Standby, replica.Server), p.Fault.Validate()); err != nil || names[p.Name()] {
 			t.Errorf("%s is invalid or repeated: %v", p.Name(), err)
 		}

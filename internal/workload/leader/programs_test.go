@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
@@ -24,7 +23,6 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
-	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -65,9 +63,6 @@ var electors = map[string]func(address, lock string){
 	"copies":          elector{take: "SET", trusts: apptest.Lease / 2, copies: 5 * apptest.Lease}.run,
 	"hangs":           elector{take: "SET", trusts: apptest.Lease / 2, hangs: 5 * apptest.Lease}.run,
 	"chatty":          chatty,
-
-	"migrates":          migrates(false),
-	"migrates-on-error": migrates(true),
 
 	"stale-by-wall":      breaksStale(wallClock),
 	"stale-by-monotonic": breaksStale(time.Now),
@@ -286,99 +281,6 @@ func TestSlowServerCostsOneRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	apptest.CheckKinds(t, s, "")
-}
-
-// migrates returns a job that is done only once. If it is careless, it takes an error to mean that the job is
-// still to be done.
-func migrates(careless bool) func(address, lock string) {
-	return func(address, lock string) {
-		ask := func(op, key string, lease time.Duration) string {
-			reply, _ := apptest.Ask(address, op, key, strconv.Itoa(os.Getpid()), "NX", "PX", strconv.FormatInt(lease.Milliseconds(), 10))
-			return reply
-		}
-		for ask("SET", lock, apptest.Lease) != "+OK" {
-			time.Sleep(apptest.Lease / 20)
-		}
-		switch done := ask("EXISTS", "done-"+lock, 0); {
-		case done == "$-1", done != "+OK" && careless:
-			for range 10 {
-				fmt.Println("tick")
-				time.Sleep(apptest.Lease / 20)
-			}
-			ask("TAKE", "done-"+lock, time.Hour)
-		}
-		ask("DEL", lock, 0)
-		os.Exit(0)
-	}
-}
-
-func TestErrorDoesNotMakeFinishedJobDue(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	store := apptest.StartStore(t)
-	apptest.SideBySide(t, map[string]string{"migrates": "", "migrates-on-error": "waiting/interrupted/ran-twice"}, func(t *testing.T, job, want string) {
-		command := []string{os.Args[0], serviceFlag, job, "{address}", "{lock}"}
-		s, err := apptest.Run(t, backend.TCPPrefix+store, subjects.Application{Command: command, Work: "^tick"}, "waiting/")
-		if err != nil {
-			t.Fatal(err)
-		}
-		apptest.CheckKinds(t, s, want)
-	})
-}
-
-// Restarts in quick succession keep the CPUs busy, and so stall the other probes.
-func TestFinishedJobIsRestartedSlowly(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	command := []string{os.Args[0], serviceFlag, "migrates", "{address}", "{lock}"}
-	s, err := apptest.Run(t, backend.TCPPrefix+apptest.StartStore(t), subjects.Application{Command: command, Work: "^tick"}, "together")
-	if err != nil {
-		t.Fatal(err)
-	}
-	worked, exited, restarts := map[int]bool{}, map[int]time.Duration{}, 0
-	for _, e := range s.Probes[0].History {
-		switch {
-		case e.Op == history.OpWork:
-			worked[e.Client] = true
-		case e.Op == history.OpExit:
-			exited[e.Client] = e.Time()
-		case e.Op == history.OpStart && exited[e.Client] > 0 && !worked[e.Client]:
-			restarts++
-			if pause := e.Time() - exited[e.Client]; pause < replica.RestartDelay {
-				t.Errorf("c%d found nothing to do, and was restarted after %s", e.Client, pause)
-			}
-		}
-	}
-	if restarts == 0 {
-		t.Error("no replica was restarted")
-	}
-}
-
-func TestFailingJobs(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	const work = " {shared}/lock sh -c 'echo tick; sleep 1; echo tick'"
-	apptest.SideBySide(t, map[string]string{
-		"flock -n" + work:            "",
-		"sleep 1.5; flock -n" + work: "",
-		"flock -w 1.5" + work:        "",
-		"flock" + work + "; mkdir {shared}/done 2>/dev/null || { echo 'error: it exists'; echo bye; false; }": "replica-fails",
-	}, func(t *testing.T, job, want string) {
-		s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together", "leader/0/crash")
-		if err != nil {
-			t.Fatal(err)
-		}
-		apptest.CheckKinds(t, s, want)
-		explained := func(e history.Event) bool {
-			return e.Op == history.OpExit && strings.HasSuffix(e.Detail, "error: it exists")
-		}
-		if want != "" && !slices.ContainsFunc(s.Findings[0].Probes[0].History, explained) {
-			t.Error("no exit has the last error")
-		}
-		if want == "" && strings.Contains(job, "-n") && !strings.Contains(strings.Join(s.Notes, " "), "if the lock is held") {
-			t.Errorf("the notes are %q", s.Notes)
-		}
-	})
 }
 
 // After the measurement, the first replica gives up its lock before the fault. That used to pass as a takeover.

@@ -163,7 +163,7 @@ func TestCrashRefutesGuessedLease(t *testing.T) {
 		r := guessedRun(c.standby, history.Events{{At: int64(2 * ms), Op: history.OpExit, Phase: history.Info}})
 		m := *r.Params.Profile
 		m.Lease, m.Deadline = history.Duration(2*time.Second), true
-		takeover, _ := measureTakeover(m.Work, r.History)
+		takeover, _ := measureTakeover(r.History)
 		if got := refutesLease(m, r, takeover); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}

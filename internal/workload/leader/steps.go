@@ -39,9 +39,6 @@ func (g *group) playScript() {
 	case g.probe.Point.Step == Starting:
 		g.disturbStart(victim, contender)
 		g.watchSurvivor(victim, contender)
-	case g.probe.Point.Step == Waiting:
-		g.disturbWaiting(victim, contender)
-		g.watch(victim)
 	case g.probe.Reaction == comesBack:
 		// There are two standbys, so the victim need not be the next leader, as watchSurvivor expects.
 		g.disturb(g.lineUp(victim, contender))
@@ -115,9 +112,9 @@ func (g *group) watchSurvivor(victim, contender *replica.Replica) {
 	healed := g.Now()
 	g.watch(victim)
 	// Only a process that has lived through the fault needs the test. One that has exited is replaced
-	// by a new one, which is a standby like any other. The processes of a job exit all the time.
+	// by a new one, which is a standby like any other.
 	survives := func() bool {
-		return !m.Work.Job && victim.Status().Exits == 0 && g.probe.Fault.Impact() != fault.Kills
+		return victim.Status().Exits == 0 && g.probe.Fault.Impact() != fault.Kills
 	}
 	// Skip the test if no standby took over when the measurement crashed the leader. It would only
 	// show that failure again.
@@ -138,12 +135,8 @@ func (g *group) watchSurvivor(victim, contender *replica.Replica) {
 
 // replace tests whether standbys that have been through a fault can still take over. It kills the
 // leader, and waits until one of the standbys works. It then restarts the former leader, to test that
-// the new leader keeps it out. For a job, replace does nothing, because the lock of a job passes from
-// one replica to the next anyway.
+// the new leader keeps it out.
 func (g *group) replace(leader *replica.Replica, standbys ...*replica.Replica) {
-	if g.probe.Profile.Work.Job {
-		return
-	}
 	g.awaitReady(standbys...)
 	g.Kill(leader)
 	g.awaitWork(standbys...)
@@ -171,11 +164,11 @@ func (g *group) awaitRenewal(leader *replica.Replica) {
 	g.Wait(timing.AfterRenewal(every))
 }
 
-// lostLead reports whether the probe's fault is meant for the leader of a service, but the victim no
+// lostLead reports whether the probe's fault is meant for the leader, but the victim no
 // longer leads: one of the standbys has worked more recently.
 func (g *group) lostLead(victim *replica.Replica, standbys []*replica.Replica) bool {
 	succeeded := func(r *replica.Replica) bool { return r.Status().Progress > victim.Status().Progress }
-	return g.probe.Point.Step == Leader && !g.probe.Profile.Work.Job && slices.ContainsFunc(standbys, succeeded)
+	return g.probe.Point.Step == Leader && slices.ContainsFunc(standbys, succeeded)
 }
 
 // disturb injects the probe's fault while the replicas are running. Most faults last until a
@@ -187,13 +180,9 @@ func (g *group) lostLead(victim *replica.Replica, standbys []*replica.Replica) b
 func (g *group) disturb(standbys []*replica.Replica) {
 	victim := g.Replicas()[script.Victim]
 	f := g.probe.Fault
-	// With a service, wait for the moment of the fault. A job must be hit at once, because its work
-	// is soon over.
-	if !g.probe.Profile.Work.Job {
-		g.awaitMoment()
-		g.readyRival(f)
-		g.Until(2*replica.RestartDelay, victim.Runs) // the victim may have exited, and be about to restart
-	}
+	g.awaitMoment()
+	g.readyRival(f)
+	g.Until(2*replica.RestartDelay, victim.Runs) // the victim may have exited, and be about to restart
 	if !victim.Runs() || g.lostLead(victim, standbys) {
 		return
 	}
@@ -284,29 +273,16 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	worked := func() bool { return victim.Status().Units > 0 }
 	// doneWaiting reports whether to stop waiting for the fault to fire. That is so if the fault has
 	// fired, or if it is too late for that because the victim has exited or leads.
-	doneWaiting := func() bool {
-		// A service that works is past its start. A job that works may still send the request at which
-		// the fault is aimed, because the step Starting probes all of a job's requests, early or late.
-		leads := worked() && !measured.Job
-		return g.Fired() || victim.Status().Exits > 0 || leads
-	}
+	doneWaiting := func() bool { return g.Fired() || victim.Status().Exits > 0 || worked() }
 	switch {
-	case g.probe.Reaction == script.CutsIn, g.probe.Reaction == script.CutsInAndLeaves:
-		// In these reactions, the contender tries the lock while the fault delays a request of the
+	case g.probe.Reaction == script.CutsIn:
+		// In this reaction, the contender tries the lock while the fault delays a request of the
 		// victim. Start the contender now, but hold back its requests until that delay has begun.
 		g.StartHeld(doneWaiting, contender)
 		// Give the contender time for only one attempt to take the lock. The victim may already have a
 		// lease from an earlier request. In a longer delay that lease would expire, and the contender
 		// could rightly take over.
 		g.awaitAttempt(contender)
-		// With CutsInAndLeaves, the contender is to do the whole job during the delay. If the contender
-		// has begun to work, it got the lock, and so the victim had no lease. No lease of the victim can
-		// then expire, so the delay may go on.
-		if g.probe.Reaction.ContenderLeaves() && contender.Status().Units > 0 {
-			// Wait until the contender exits, and then until its restarted process makes progress.
-			g.Until(g.WorkLimit(), func() bool { return contender.Status().Exits > 0 })
-			g.Until(g.WorkLimit(), g.Progressed(contender))
-		}
 		return
 	case f.AtRequest():
 		g.Until(g.StartLimit(), doneWaiting)
@@ -333,17 +309,6 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 		// victim must have reached the server without the proxy, which is a mistake in the set-up.
 		g.Stop(g.Failure(victim, replica.BypassedMessage))
 	}
-}
-
-// disturbWaiting plays the step Waiting. It starts the victim while the contender does the job, and holds back
-// the victim's requests until the contender has exited. The victim then sends the same requests in every run.
-func (g *group) disturbWaiting(victim, contender *replica.Replica) {
-	g.startLeader(contender)
-	contender.KeepDown()
-	defer contender.Start()
-	defer g.Arm(g.probe.Fault)()
-	g.StartHeld(func() bool { return contender.Status().Exits > 0 }, victim)
-	g.Until(g.WorkLimit(), func() bool { return g.Fired() || victim.Status().Progress > 0 })
 }
 
 // awaitAttempt waits until r works, or has had the time for one attempt to get the lock.

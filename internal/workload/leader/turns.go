@@ -3,16 +3,22 @@ package leader
 // This file recognizes an application that has no leader, although the user has described it with
 // --work. The replicas of a scheduler or a queue take turns: each piece of work goes to whichever
 // replica comes first. The checker would report that as two leaders, so the user is told to use
-// --task instead.
+// --task instead. So is the user of a job.
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
@@ -22,6 +28,40 @@ import (
 var ErrTakesTurns = errors.New("the replicas take turns without overlapping, so they have no leader. " +
 	"To check that each task runs once, replace --work with --task, whose group matches a task's ID, " +
 	"as in --task '^begin (\\S+)'")
+
+// ErrJob means that the application is a job. Play returns it wrapped in a set-up error.
+var ErrJob = errors.New("the program exits when it has worked, so it is a job, and --work is for services")
+
+// isJob reports whether a process has worked, and has then exited successfully. After the first run, a service may do so
+// when it has lost its lock or gets SIGTERM, so the work must also have ended for good, with later processes succeeding.
+func isJob(h history.Events, firstRun bool) bool {
+	worked := map[int]bool{} // by client, whether its latest process has worked
+	finished, idle := false, false
+	for _, e := range h {
+		switch {
+		case e.Op == history.OpWork:
+			worked[e.Client], finished, idle = true, finished && firstRun, false
+		case e.Op == history.OpStart:
+			worked[e.Client] = false
+		case e.Op == history.OpFault && e.Fault.Effect == fault.Terminate:
+			return false
+		case e.Op == history.OpExit && e.Phase == history.OK:
+			finished, idle = finished || worked[e.Client], finished
+		}
+	}
+	return finished && (firstRun || idle)
+}
+
+// refuseJob returns the set-up error for a job, with the command that tests it.
+func refuseJob(app *subjects.Application, backendName string) error {
+	flags := "--backend " + humanize.ShellQuote(backendName)
+	if app.TTL > 0 {
+		flags += " --ttl " + app.TTL.String()
+	}
+	return fmt.Errorf("%w: %w\nnote: test it with this command:\nlocksim probe %s%s\n"+
+		"note: if it has several steps or batches, put their names in a group, as in --task '^begin (\\S+)' --done '^end (\\S+)'",
+		executor.ErrSetup, ErrJob, flags, replica.WithoutSecrets(app).AsJob().Arguments())
+}
 
 // takesTurns reports whether the history shows replicas that take turns. The work must have passed
 // from one replica to another at least twice, and never while the previous replica was still
@@ -93,9 +133,8 @@ func unitsOfWork(h history.Events) history.Events {
 // take that task for the work of a second leader.
 func fillsIn(p history.Params, h history.Events) (fills bool) {
 	usual := p.Profile.Work.Every.D()
-	// Rule out a job, which holds the lock until it is done. Also rule out a service that works several
-	// times per ttl, because that is how a real leader works.
-	if p.Profile.Work.Job || usual < timing.LeaderGap(p.TTL) {
+	// Rule out a service that works several times per ttl, because that is how a real leader works.
+	if usual < timing.LeaderGap(p.TTL) {
 		return false
 	}
 	// Look for work by other replicas in the short gaps between two consecutive units of one replica.

@@ -16,7 +16,7 @@ import (
 )
 
 // A classifier decides which requests are work, and which are the lock's. Its methods in this package
-// also find leases, releases and the causes of exits in the requests.
+// also find leases and releases in the requests.
 type classifier struct {
 	*replica.Classifier
 	// The names of locks may contain secrets, such as a password from the application's environment.

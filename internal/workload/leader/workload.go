@@ -35,26 +35,16 @@ func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 		ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind,
 	) (*executor.Result, error) {
 		r, err := Play(ctx, app, s, backends)
-		if errors.Is(err, ErrTakesTurns) {
+		if errors.Is(err, ErrTakesTurns) || errors.Is(err, ErrJob) {
 			err = workload.WrongKind(err)
 		}
 		if err != nil || s.Probe.Profile.Work == (history.Work{}) {
 			return r, err
 		}
-		if mayBeDrained(ctx, r) {
-			return r, measureParts(ctx, app, r, backends)
-		}
 		return followLead(ctx, r, func(l *lead) (*executor.Result, error) {
 			return play(ctx, app, s, backends, func(g *group) { g.playWithRival(*l) })
 		}), nil
 	})
-}
-
-// mayBeDrained reports whether the lock of a job seems stuck in r, although the job may only have reached the
-// end of a backlog that outlasted the first run.
-func mayBeDrained(ctx context.Context, r *executor.Result) bool {
-	work := r.Params.Profile.Work
-	return work.Job && work.Once == 0 && runsOutOfWork(r.History) && workload.Shows(judged(ctx, r), verdict.Stuck)
 }
 
 // followLead returns the run that is to stand for a probe, of which r is a run. If r has a lead and accuses

@@ -250,21 +250,9 @@ func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 // moment, however long each process takes to start. It holds back the requests until every replica
 // has connected or exited, and the ready function returns true. It waits no longer than
 // StartLimit.
-//
-// The requests are held back by a fault, which must not appear in the history. The checker would
-// take it as an excuse, and might not report a failure that follows. So StartHeld does not use
-// g.Inject, which records a fault, but injects the fault directly into the executor's world.
 func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 	for _, r := range replicas {
-		if g.d.HasServer() || g.d.TracesFiles() {
-			release, err := g.d.World().Inject(fault.Fault{Effect: fault.Hold, Target: r.index}, nil)
-			if err != nil {
-				g.Stop(err)
-				return
-			}
-			defer func() { g.Stop(release()) }()
-		}
-		r.Start()
+		defer g.Hold(r)()
 	}
 	// If the lock is kept in files, there is no proxy to connect to. So wait instead for each
 	// replica's first system call on a file in the shared directory. Such a call may never come, so
@@ -284,6 +272,24 @@ func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 			break
 		}
 	}
+}
+
+// Hold starts r, and holds back its requests until release is called.
+//
+// The requests are held back by a fault, which must not appear in the history. The checker would
+// take it as an excuse, and might not report a failure that follows. So Hold does not use
+// g.Inject, which records a fault, but injects the fault directly into the executor's world.
+func (g *Group) Hold(r *Replica) (release func()) {
+	defer g.Restart(r)
+	if !g.d.HasServer() && !g.d.TracesFiles() {
+		return func() {}
+	}
+	end, err := g.d.World().Inject(fault.Fault{Effect: fault.Hold, Target: r.index}, nil)
+	if err != nil {
+		g.Stop(err)
+		return func() {}
+	}
+	return func() { g.Stop(end()) }
 }
 
 // Inject injects f, and returns a function that ends the fault. onFire, if not nil, is

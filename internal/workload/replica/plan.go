@@ -220,7 +220,7 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 func (e *Planner) noteFailsIfHeld() {
 	assumed := func(x workload.Planned) bool { return x.Ran() && x.Result().Scenario.Probe.Profile.Work.FailsIfHeld }
 	if slices.ContainsFunc(e.Plan(), assumed) {
-		e.Note("the program is assumed to exit with an error if the lock is held, " +
+		e.Note("the program exits with an error if the lock is held, " +
 			"so a replica that fails before it works may not be reported")
 	}
 }

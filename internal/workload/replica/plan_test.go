@@ -43,7 +43,7 @@ func TestRunNotesThatFailuresAreExcused(t *testing.T) {
 		if err := e.Run(t.Context(), 0, nil); err != nil {
 			t.Fatal(err)
 		}
-		if noted := strings.Contains(strings.Join(e.Notes, "\n"), "assumed to exit with an error"); noted != failsIfHeld {
+		if noted := strings.Contains(strings.Join(e.Notes, "\n"), "exits with an error"); noted != failsIfHeld {
 			t.Errorf("with FailsIfHeld %t, the notes are %q", failsIfHeld, e.Notes)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
@@ -131,7 +130,6 @@ func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenar
 		app:      app, scenario: s, lock: fmt.Sprintf("lock-%09d", rand.IntN(1e9)),
 	}
 	g.secrets = secretsOf(app)
-	g.showsProgress = worklog.Progress(s.Probe.Profile.Work)
 	return g, nil
 }
 
@@ -149,6 +147,9 @@ func (g *Group) boot(m world.Machine) (_ world.Client, err error) {
 	}
 	if g.probe.Profile.Work.Job {
 		r.delay = repeatDelay
+	}
+	if g.probe.Profile.Work.Tasks.Finite() {
+		r.backoff = repeatDelay
 	}
 	g.replicas = append(g.replicas, r)
 	g.direct = r.host.Direct()
@@ -220,6 +221,11 @@ func (g *Group) record() (*executor.Result, error) {
 			return nil, err
 		}
 	}
+	for i, e := range r.History {
+		if e.Op == history.OpExit && e.Phase == history.Fail {
+			r.History[i].Held = e.Held || WithoutNumbers(e.Detail) == g.probe.Profile.Work.HeldError
+		}
+	}
 	c := g.hooks.Classifier
 	worked := slices.ContainsFunc(g.replicas, func(r *Replica) bool { return r.Status().Progress > 0 })
 	unread := c.unreadWork(r.Requests, worked)
@@ -254,6 +260,16 @@ func (g *Group) record() (*executor.Result, error) {
 		g.hooks.Assess(r)
 	}
 	return r, nil
+}
+
+// LearnHeldError stores in w how the contender first failed in the history h, in which it found the lock held.
+func LearnHeldError(w *history.Work, h history.Events) {
+	failed := func(e history.Event) bool {
+		return e.Client == script.Contender && e.Op == history.OpExit && e.Phase == history.Fail
+	}
+	if i := slices.IndexFunc(h, failed); i >= 0 {
+		w.FailsIfHeld, w.HeldError = true, WithoutNumbers(h[i].Detail)
+	}
 }
 
 // markTimeouts looks in h for the processes that exited with an error. It sets TimedOut on such an

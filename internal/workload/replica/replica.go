@@ -35,11 +35,8 @@ type journal struct {
 	hooks Hooks
 
 	// mu guards Replica.state in every replica. It is also held during each call of
-	// journal.showsProgress and hooks.Event. See Group.Lock.
+	// hooks.Event. See Group.Lock.
 	mu sync.Mutex
-	// showsProgress reports whether an event shows the application making progress; see
-	// worklog.Progress. It remembers earlier events, so it must be called for each event in turn.
-	showsProgress func(history.Event) bool
 	// recent has the last lines that the replicas have printed, and is guarded by mu; see remember.
 	recent []string
 }
@@ -63,9 +60,7 @@ type State struct {
 	// Asked is when the replica last sent one of the lock's requests, or when the server last pushed
 	// a message to it.
 	Asked time.Duration
-	// Progress is when the replica last did a unit of work or began a task. Some jobs, such as a
-	// migration, do their work only once, and later processes find nothing to do. The successful exit
-	// of such a process counts as progress too; see worklog.Progress.
+	// Progress is when the replica last did a unit of work or began a task.
 	Progress time.Duration
 }
 
@@ -80,6 +75,7 @@ type Replica struct {
 	command []string      // the application and its arguments, with the placeholders still in them
 	env     *environment  // the values of the placeholders, and the application's variables
 	delay   time.Duration // the time from the exit of a process to the start of the next process
+	backoff time.Duration // what is added to the delay for every two processes in a row that have not worked
 
 	// startMu is held while a process starts, and Crash waits for it. Otherwise a crash fault could
 	// come when a start is under way but there is no process to kill yet, and the new process would
@@ -106,6 +102,8 @@ const (
 	// and c1 is refused and exits. Then c0's lease expires, although c0 is still working. That bug
 	// shows only if c1 starts again and takes the lock before c0 has finished.
 	repeatDelay = 200 * time.Millisecond
+	// maxBackoffs limits the growth of that time for a job that is stuck, whose restarts would keep the CPUs busy.
+	maxBackoffs = 15
 )
 
 // Start asks Run to start the application, and to restart it after each exit. It does not wait for
@@ -148,23 +146,17 @@ func (r *Replica) Run(ctx context.Context) {
 		case <-r.wake:
 		case <-ctx.Done():
 		}
-		for r.wanted.Load() && r.d.Err() == nil {
-			before := r.Status()
+		for idle := 0; r.wanted.Load() && r.d.Err() == nil; idle++ {
+			units := r.Status().Units
 			if err := r.runOnce(ctx); err != nil {
 				r.d.World().Fail(err)
 			}
-			r.d.Sleep(r.delayAfter(before))
+			if r.Status().Units > units {
+				idle = 0
+			}
+			r.d.Sleep(r.delay + time.Duration(min(idle/2, maxBackoffs))*r.backoff)
 		}
 	}
-}
-
-// delayAfter returns how long to wait after the exit of a process, given the state before its start. Progress
-// without work shows that a job is done. Quick restarts would then only keep the CPUs busy.
-func (r *Replica) delayAfter(before State) time.Duration {
-	if now := r.Status(); now.Units == before.Units && now.Progress > before.Progress {
-		return RestartDelay
-	}
-	return r.delay
 }
 
 // portInUse matches the error that an application prints if it cannot listen on a port because the
@@ -286,7 +278,7 @@ func (r *Replica) Note(e history.Event) {
 	if r.hooks.Event != nil {
 		r.hooks.Event(e)
 	}
-	if r.showsProgress(e) {
+	if e.Op == history.OpWork || e.Op == history.OpTask && e.Phase == history.Invoke {
 		s.Progress = max(s.Progress, e.Time())
 	}
 	e.Detail = strings.ToValidUTF8(r.secrets.Slice(e.Detail, 0, min(len(e.Detail), maxText)), "")

@@ -1,6 +1,7 @@
 // Package tasks probes an application such as the workers of a queue or a scheduler. All of its
 // replicas work, and each task should run once. If a fault interrupts a task, the declared delivery
-// says whether the task may run again (at least once) or may be lost (at most once).
+// says whether the task may run again (at least once) or may be lost (at most once). If the tasks come to
+// an end, as those of a migration do, the application is a job, which has steps and probes of its own.
 //
 // A task posts its ID to a URL, and the answer ends the task; such a task is called timed. Or else the
 // user gives patterns that capture the ID from a line of output or a request: --task matches when a task
@@ -44,6 +45,7 @@
 //	requeue.go   the probes that hit a task's return to the queue
 //	backlog.go   the probes that hit a replica with prefetched tasks
 //	traffic.go   adds claims (claims.go) and acknowledgments (acknowledgments.go) to the history
+//	job.go       the script of a job, and in job_plan.go its measurement and its probes
 //	load.go      reads the IDs of tasks from the load's output, and pauses the load
 //
 // The remaining four files connect the package to package explore, which schedules the probes and

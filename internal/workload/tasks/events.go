@@ -44,6 +44,9 @@ func (k *taskTracker) add(e history.Event) {
 	k.log.Add(e)
 }
 
+// wholeJob is the ID of the task that a pattern without a group stands for.
+const wholeJob = "job"
+
 // taskID tries the pattern on each of the texts, and returns the ID that the first match captures. It
 // returns "" if the pattern is nil or matches no text.
 func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
@@ -53,6 +56,8 @@ func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
 	for _, text := range texts {
 		if m := pattern.FindStringSubmatch(text); len(m) > 1 {
 			return g.showable(m[1])
+		} else if m != nil {
+			return wholeJob
 		}
 	}
 	return ""
@@ -79,11 +84,16 @@ func (g *group) showable(id string) string {
 func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
 	begun := g.taskID(g.tasks.beginPattern, texts...)
 	done := g.taskID(g.tasks.donePattern, texts...)
+	if g.app.NamesWholeJob() && g.app.Exclusive { // each process makes a run of its own
+		run := strings.NewReplacer(wholeJob, fmt.Sprintf("run-%d.%d", r.Index(), r.Status().Exits+1))
+		begun, done = run.Replace(begun), run.Replace(done)
+	}
 	g.Lock()
 	// A text may match both patterns with the same ID. For example, --task 'job (\d+)' also matches
 	// "job 7 done". If r is already running that task, the text only ends the task, because a second
 	// beginning would look like a task that ran twice. Otherwise the text both begins and ends it.
-	onlyEnds := begun == done && g.tasks.log.Running(r.Index(), done)
+	// A pattern without a group may match any number of times while the job runs.
+	onlyEnds := (begun == done || g.app.NamesWholeJob()) && g.tasks.log.Running(r.Index(), begun)
 	if begun != "" && !onlyEnds {
 		g.tasks.beginnings[begun] = append(g.tasks.beginnings[begun], texts[0])
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/limits"
 )
@@ -31,6 +32,12 @@ func (g *group) firstRun() {
 	if g.seesEnds() {
 		// Watch for long enough to see acknowledgments that a timer sends.
 		g.Wait(max(0, started+limits.LatestAcknowledgment-g.Now()))
+	}
+	if g.app.Load == "" {
+		g.awaitTasks(1) // those of a job may have come to an end by now
+	}
+	if g.app.Lease != "" {
+		g.Stop(g.Failure(g.Replicas()[0], "%v", subjects.ErrLeaseOfTasks))
 	}
 	g.awaitFirstEnd()
 	// Try again to learn how the load prints the IDs of tasks, in case the first few tasks did not

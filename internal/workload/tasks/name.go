@@ -59,6 +59,12 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		fault.TaskError: failedTrigger,
 	}
 	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(triggers[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
+	// If even a crash leaves a job stuck, or a declaration would allow the symptom, no particular fault is to blame.
+	profile := r.Scenario.Probe.Profile
+	alwaysStuck := s.Kind == verdict.Stuck && (profile.Permanent || profile.Takeover == 0 && f.Effect != "")
+	if m.Declare = s.Declare; alwaysStuck || m.Undeclared() {
+		m.Trigger = workload.AnyFault
+	}
 	if s.Lacks != "" && s.Overrun == 0 && m.Trigger != workload.ServerBroken {
 		// s.Lacks is set if the application has no means to prevent the symptom. Here the server has kept
 		// its guarantees, so the symptom is one that the user's --delivery allows. For example,
@@ -81,8 +87,15 @@ const (
 )
 
 // Trace returns the origin of a symptom.
-func (Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
+func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	p := *r.Scenario.Probe
+	if p.Profile.Work.Tasks.Finite() {
+		o := workload.Origin{Request: cmp.Or(p.Point.Step, Starting), Parts: []string{replica.InTurn}}
+		if w.Name(r, s).Trigger == workload.AnyFault {
+			o.Request = workload.LockCall
+		}
+		return o
+	}
 	o := workload.Origin{Request: blamedRequest(r, s), Parts: workload.WithoutAdditions(p)}
 	if o.Request == atShutdown {
 		// If a plain crash does the same harm, the manner in which the replica ends plays no part.
@@ -182,6 +195,11 @@ var taskMoments = map[string]string{
 	Work:    " during a task",
 	Ack:     " in the acknowledgment",
 	Requeue: " while a dead replica's task is requeued",
+
+	Starting:  " at the start",
+	Finishing: " after the work has begun",
+	Takeover:  " in a takeover",
+	Waiting:   " to a waiting replica",
 }
 
 // Title returns the title of a finding, which is represented by the symptom s of the run r.
@@ -195,6 +213,13 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		step = Work
 	}
 	words := s.Kind.Describe()
+	if m := r.Scenario.Probe.Profile.Work.Tasks; m.Finite() && s.Kind == verdict.RanTwice {
+		what := map[bool]string{true: "job", false: "task"}[m.Total == 1]
+		words = verdict.Description{Title: "A finished " + what + " runs again", Effect: "makes a finished " + what + " run again"}
+		if s.Size > 0 {
+			words = verdict.Description{Title: "Two replicas do the same " + what, Effect: "lets two replicas do the same " + what}
+		}
+	}
 	title := words.Title + ", without any fault"
 	if cause := f.Effect.Noun(); cause != "" {
 		switch {

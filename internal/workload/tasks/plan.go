@@ -40,9 +40,18 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	if err := e.measure(ctx); err != nil {
 		return err
 	}
+	if e.Subject.Application.Lease == history.Permanent && slices.ContainsFunc(e.Crashes, isResumed) {
+		e.Incomplete = "the lease is declared permanent, but another replica took over after a crash"
+	}
 	e.noteUnseenTasks()
 	defer e.noteSlowTask()
 	return e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
+}
+
+// isResumed reports whether the task that the fault of r interrupted began again.
+func isResumed(r *executor.Result) bool {
+	_, wait := Redelivery(r)
+	return wait > 0
 }
 
 // MeasureCrash is the replica.CrashFunc of this workload. It plays and returns a run in which a
@@ -85,6 +94,10 @@ func hitsTask(r *executor.Result) bool {
 
 // storeTakeover stores in m what a run of crashProbe has shown; see MeasureCrash.
 func storeTakeover(m *history.Profile, crash *executor.Result, ttl history.Duration) {
+	if m.Work.Tasks.Finite() {
+		storeJobTakeover(m, crash, ttl)
+		return
+	}
 	_, wait := Redelivery(crash)
 	m.Takeover = cmp.Or(history.Duration(wait), ttl)
 	m.Permanent = wait == 0
@@ -98,6 +111,10 @@ func storeTakeover(m *history.Profile, crash *executor.Result, ttl history.Durat
 // probes cannot test.
 func (e *planner) planFaults() {
 	m := e.Profile.Work.Tasks
+	if m.Finite() {
+		e.AddSupported(jobProbes(Params(e.Calm.Scenario)))
+		return
+	}
 	e.AddSupported(Probes(Params(e.Calm.Scenario)))
 	for _, step := range []string{Claim, Ack} {
 		call := workload.Call{Step: step}
@@ -178,9 +195,12 @@ func (Workload) CheckName(name string) error {
 	// An application has all probes if it has a load, timed tasks of a declared length, and every sort of request in every step.
 	const requests = "request\nrequest" + findsOrphan
 	m := history.TaskProfile{Loaded: true, Timed: true, Claim: requests, Ack: requests, Requeue: requests}
+	for step := range atSites {
+		m.Sites += step + "\t1\trequest\n"
+	}
 	p := history.Params{TTL: time.Second, Profile: &history.Profile{Work: history.Work{Tasks: m}}} // no name depends on the lease
 	p.Contract.LongestTask = history.Duration(time.Second)
-	possible := append([]script.Probe{{Script: replica.InTurn}, {Script: replica.Together}}, Probes(p)...)
+	possible := slices.Concat(replica.CalmProbes(), Probes(p), jobProbes(p))
 	return workload.CheckName(name, possible, "an application with tasks")
 }
 
@@ -190,6 +210,9 @@ func (e *planner) noteUnseenTasks() {
 	m := e.Profile.Work.Tasks
 	if !m.Ends {
 		e.NoteNotTested("whether a task that has begun finishes, and whether one that a fault repeats had finished", "give --done")
+	}
+	if m.Finite() {
+		return
 	}
 	if m.Ends && m.AfterTask == "" {
 		e.NoteNotTested("whether a task that repeats after a lost connection had been acknowledged", "no acknowledgment was recognized")

@@ -40,7 +40,9 @@ func (e *planner) measure(ctx context.Context) error {
 // measures the takeover. It reports whether the glance has had a result.
 func (e *planner) glance(ctx context.Context) (bool, error) {
 	app := e.Subject.Application
-	if app.TTL == 0 || replica.Collide(app, e.Scenario.Backend, e.Backends) {
+	// A glance cannot tell the first tasks of a job from endless ones.
+	mayBeJob := app.Load == "" && !app.DescribesTasks()
+	if app.TTL == 0 || mayBeJob || replica.Collide(app, e.Scenario.Backend, e.Backends) {
 		return false, nil
 	}
 	e.Measuring("how the replicas take their first tasks")
@@ -70,6 +72,10 @@ func (e *planner) planEarly(m history.Profile, sure bool) {
 	guess := workload.GuessTakeover(assume(m, history.Duration(p.TTL)))
 	if !sure {
 		guess.Extremes = nil
+	}
+	if m.Work.Tasks.Finite() { // its runs end as soon as the job does, so an early one would be no shorter
+		e.PlanEarly(guess, nil)
+		return
 	}
 	e.PlanEarly(guess, Probes(p))
 }
@@ -114,7 +120,8 @@ func (Workload) Revise(r *executor.Result, m history.Profile) (waited bool) {
 
 // seesAlike reports whether runs with these two profiles recognize the same tasks.
 func seesAlike(a, b history.Work) bool {
-	return a.AmbiguousWork == b.AmbiguousWork && a.Tasks.Submits == b.Tasks.Submits && a.Tasks.Timed == b.Tasks.Timed
+	return a.AmbiguousWork == b.AmbiguousWork && a.Tasks.Submits == b.Tasks.Submits &&
+		a.Tasks.Timed == b.Tasks.Timed && a.Tasks.Total == b.Tasks.Total
 }
 
 // playsAlike reports whether a run that was played with the parameters of the glance can stand in for

@@ -79,7 +79,7 @@ func (q *fakeQueue) Measure(all ...workload.Assignment) func(context.Context) ([
 
 // measure returns the profile that the planner finds for the queue.
 func (q *fakeQueue) measure(ctx context.Context, backend string, ttl history.Duration) (history.Profile, error) {
-	app := &subjects.Application{TTL: ttl}
+	app := &subjects.Application{TTL: ttl, Load: "true"}
 	q.scenario = scenario.Scenario{Kind: history.KindTasks, Backend: backend, TTL: declaredTTL, Application: app}
 	e := &planner{Exploration: &workload.Exploration{
 		Explorer: q, Facts: new(workload.Facts), Subject: subjects.Subject{Application: app}, Scenario: q.scenario,

@@ -34,11 +34,14 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 	if s.Probe.Profile.Work.Tasks.Timed {
 		app = withoutPatterns(app)
 	}
-	g, err := newGroup(app, s)
-	if err != nil {
-		return nil, err
+	r, err := (*executor.Result)(nil), errJob
+	unmeasured := s.Probe.Profile.Work == history.Work{}
+	if !unmeasured || !app.NamesWholeJob() || app.Exclusive {
+		r, err = play(ctx, app, s, backends, (*group).play)
 	}
-	r, err := g.run(ctx, backends)
+	if errors.Is(err, errJob) && !isAssumed(s.Probe.Profile) {
+		r, err = measureJob(ctx, app, s, backends)
+	}
 	if errors.Is(err, errTimed) {
 		// Start again, so that no task is counted both by its lines and by its call.
 		return Play(ctx, withoutPatterns(app), s, backends)
@@ -54,8 +57,14 @@ func withoutPatterns(app *subjects.Application) *subjects.Application {
 	return &timed
 }
 
-// run plays the group's probe, and serves the calls of its tasks meanwhile.
-func (g *group) run(ctx context.Context, backends []backend.Kind) (*executor.Result, error) {
+// play is like Play, but its script is the function steps. It serves the calls of the tasks meanwhile.
+func play(
+	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, steps func(*group),
+) (*executor.Result, error) {
+	g, err := newGroup(app, s)
+	if err != nil {
+		return nil, err
+	}
 	url, stop, err := g.serveCalls()
 	if err != nil {
 		return nil, err
@@ -64,7 +73,7 @@ func (g *group) run(ctx context.Context, backends []backend.Kind) (*executor.Res
 	return g.Play(ctx, backends, replica.Hooks{
 		Classifier:   g.classifier,
 		ClassOf:      g.chooseRequests(g.Secrets()),
-		Script:       g.play,
+		Script:       func() { steps(g) },
 		Line:         g.noteLine,
 		Request:      g.noteRequest,
 		Event:        g.tasks.add,
@@ -73,7 +82,7 @@ func (g *group) run(ctx context.Context, backends []backend.Kind) (*executor.Res
 		LoadMustWait: g.loadMustWait,
 		Complete:     g.completeHistory,
 		Assess: func(r *executor.Result) {
-			if missedTask(r) {
+			if !g.isJob() && missedTask(r) {
 				r.Outcome.Status = executor.ProbeNotReached
 			}
 		},
@@ -116,6 +125,8 @@ type group struct {
 	tasks taskTracker
 	// load is the state of the user's --load command.
 	load load
+	// linedUp is when the replicas of a job were no longer held back, or 0; see lineUp.
+	linedUp time.Duration
 	// drained is when the last completed drain began, or 0.
 	drained time.Duration
 	// orphanings lists the crashes during a task with which the step Requeue begins; see requeue.go.
@@ -130,6 +141,9 @@ type group struct {
 // matchesNothing is the pattern of work if no request stands for a task.
 const matchesNothing = `[^\s\S]`
 
+// isJob reports whether the tasks are known to come to an end.
+func (g *group) isJob() bool { return g.probe.Profile.Work.Tasks.Finite() }
+
 // seesEnds reports whether the history shows when a task is done.
 func (g *group) seesEnds() bool { return g.app.Timed || g.app.Done != "" }
 
@@ -140,7 +154,8 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(app.Validate(), replica.Validate(*s.Probe, Idle, Claim, Work, Ack, Requeue, replica.Server)); err != nil {
+	steps := []string{Idle, Claim, Work, Ack, Requeue, Starting, Finishing, Takeover, Waiting, replica.Server}
+	if err := cmp.Or(app.Validate(), replica.Validate(*s.Probe, steps...)); err != nil {
 		return nil, err
 	}
 	g := &group{Group: replicas, app: app, probe: replicas.Probe(), lease: Params(s).TTL}

@@ -133,10 +133,13 @@ func kindsIn(lines string) []string {
 // In the steps Claim and Requeue, a request that has found nothing is not chosen, because its replica
 // does not go on with the step. For example, c0 and c1 both try to remove the orphan's expired claim,
 // and c0 succeeds. The reply to c1 may pass its proxy first. But only a crash of c0 can lose the task.
+//
+// The faults of a job count the requests that are not work, which have the class fault.LockRequests.
 func (g *group) chooseRequests(secrets *redact.Redactor) func(wire.Request) fault.Class {
 	kinds := &requestKinds{secrets: secrets}
 	at := g.probe.Point
 	all := Requests(g.probe.Profile.Work.Tasks, at.Step)
+	job := g.isJob()
 	var filter orphanFilter
 	return func(q wire.Request) fault.Class {
 		kind := kinds.classify(q)
@@ -145,6 +148,8 @@ func (g *group) chooseRequests(secrets *redact.Redactor) func(wire.Request) faul
 			inRequest, inReply = filter.mentions(q, *id)
 		}
 		switch {
+		case job && g.classifier.IsLockRequest(q):
+			return fault.LockRequests
 		case at.Index < 1 || at.Index > len(all) || kind != bareKind(all[at.Index-1]):
 		case at.Step == Claim && findsNothing(q):
 		case at.Step == Requeue && !inRequest && !inReply:

@@ -50,9 +50,8 @@ func isSlowRace(p *script.Probe) bool {
 	return p.Fault.Effect == fault.SlowTask && p.Point.Step == Requeue
 }
 
-// disturbCall plays the fault of a probe from callProbes, and returns the victim.
-func (g *group) disturbCall() *replica.Replica {
-	c := g.catchCall(g.probe.Fault.Effect == fault.SlowTask)
+// disturbCall plays the fault of a probe from callProbes at the call c, which may be nil, and returns the victim.
+func (g *group) disturbCall(c *call) *replica.Replica {
 	switch {
 	case c == nil:
 		return g.Replicas()[script.Victim]

@@ -22,6 +22,8 @@ import (
 // play plays the script of any probe of an application with tasks, including the first run.
 func (g *group) play() {
 	switch {
+	case g.isJob():
+		g.playJob()
 	case g.Measures() && isAssumed(g.probe.Profile):
 		g.glance()
 	case g.Measures():
@@ -141,7 +143,7 @@ func (g *group) startFirst(n int) {
 	r.Start()
 	for i := range n {
 		works := func() bool { return r.Status().Units > i }
-		g.Until(g.startLimit(), func() bool { return works() || r.Status().Failures >= exits })
+		g.Until(g.startLimit(), func() bool { return works() || r.Status().Failures >= exits || g.turnsOutJob() })
 		switch {
 		case works() && r.Unconnected():
 			g.Stop(g.Failure(r, replica.BypassedMessage))
@@ -191,7 +193,8 @@ func (g *group) startOthers(every time.Duration) {
 // returns the first of the replicas.
 func (g *group) nextTaker(replicas ...*replica.Replica) *replica.Replica {
 	since := g.Now()
-	if !g.Until(timing.Beyond(limits.TaskTimeout(g.Params())), g.Progressed(replicas...)) {
+	takes := g.Progressed(replicas...)
+	if !g.Until(timing.Beyond(limits.TaskTimeout(g.Params())), func() bool { return takes() || g.turnsOutJob() }) {
 		g.Stop(replica.ErrStuck)
 	}
 	return replicas[max(0, slices.IndexFunc(replicas, func(r *replica.Replica) bool { return r.Status().Progress > since }))]
@@ -251,7 +254,7 @@ func (g *group) disturbTask() (victim *replica.Replica) {
 	var end func()
 	switch {
 	case g.probe.Fault.Impact() == fault.HitsTask:
-		return g.disturbCall()
+		return g.disturbCall(g.catchCall(g.probe.Fault.Effect == fault.SlowTask))
 	case g.probe.Point.Step == Requeue:
 		return g.disturbRequeue()
 	case g.probe.Reaction == script.Brief:

@@ -45,6 +45,8 @@ func TestMain(m *testing.M) {
 		timedWorker(args[1], args[2], args[3])
 	case args[0] == jobFlag:
 		timedJob(args[1], args[2])
+	case args[0] == batchFlag:
+		batchJob(args[1], args[2], args[3])
 	case args[0] == callFlag:
 		callOnce(args[1], args[2], args[3])
 	}

@@ -84,6 +84,10 @@ func answeredAtOnce(requests []*request) bool {
 
 // completeHistory adds to the history of r the claims and acknowledgments that its requests show.
 func (g *group) completeHistory(r *executor.Result) error {
+	if g.isJob() {
+		g.completeJob(r)
+		return nil
+	}
 	if g.probe.Reaction == backlog {
 		r.History = withoutUnqueued(r.History)
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -270,9 +269,8 @@ func workResumes(p *timeline.Pass) {
 		}
 		last = next
 	}
-	advances := worklog.Progress(p.Profile.Work)
 	for i, e := range p.Index.Events {
-		if advances(e) {
+		if e.Op == history.OpWork {
 			checkIdle(e.Time())
 			lastWork = i
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/intervals"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -273,12 +274,12 @@ func ReplicaSucceeds(p *timeline.Pass) {
 // as some applications do. Such an application can still fail for another reason. For example, c0 and
 // c1 start together and race to create a table, and c1 fails with a duplicate key.
 func mayReportHeldLock(p *timeline.Pass, exit *history.Event) bool {
-	if !p.Profile.Work.FailsIfHeld || exit.Refused {
-		return false
+	w := p.Profile.Work
+	if exit.Held && (w.FailsIfHeld || w.Tasks.Finite()) { // a lock that is a row reports a duplicate key too
+		return true
 	}
-	// The words of the error count only if the requests do not decide, because a lock that is a row
-	// reports a duplicate key too. The exits of an application with tasks never have Held.
-	return exit.Held || p.Kind == history.KindTasks || timeline.ReadError(exit.Detail) != timeline.ServerError
+	endless := p.Kind == history.KindTasks && !w.Tasks.Finite()
+	return w.FailsIfHeld && !exit.Refused && (endless || timeline.ReadError(exit.Detail) != timeline.ServerError)
 }
 
 // stallExplainsExit reports whether a stall may have made a replica's process exit with an error, by
@@ -305,7 +306,7 @@ func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 		says := recent && o.Op == history.OpOutput && timeline.ReadError(o.Detail) == timeline.TimeoutError
 		// If this process has not worked but another has, this one was waiting for the lock. Its wait
 		// may have timed out because a stall made the holder slow.
-		waited := !worked && o.Op == history.OpWork
+		waited := !worked && (o.Op == history.OpWork || p.Profile.Work.Tasks.Finite())
 		timedOut = timedOut || says || waited
 	}
 	if timedOut && p.Stalled(started, e.Time(), limits.LongStall(p.TTL)) {
@@ -329,13 +330,10 @@ func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 // The contract must have a lease that expires. Unlike ReplicasHaveLease, followsLapse does not take
 // regular requests for renewals, because a job without a lease may send them as part of its work.
 func followsLapse(p *timeline.Pass, from, to time.Duration) bool {
-	return p.Contract.Lease.Expires() && slices.ContainsFunc(p.AllHolds(), func(h *index.Hold) bool {
-		until := to
-		later := p.Index.Events[h.Began:]
-		if i := slices.IndexFunc(later, func(e history.Event) bool { return e.Client == h.Client && e.Op == history.OpExit }); i >= 0 {
-			until = min(to, later[i].Time())
-		}
-		return max(from, h.From) <= until && p.ReplicaMayLapse(h.Client, until)
+	return p.Contract.Lease.Expires() && slices.ContainsFunc(worklog.Tasks(p.Index.Events).Processes, func(o *worklog.Process) bool {
+		until := min(to, o.To)
+		worked := p.FirstKnownLease(o.Client, until) != index.Never
+		return max(from, o.From) <= until && worked && p.ReplicaMayLapse(o.Client, until)
 	})
 }
 

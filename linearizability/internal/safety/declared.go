@@ -19,7 +19,7 @@ func declaredEnd(p *timeline.Pass, h *index.Hold) time.Duration {
 		return o.Client != h.Client && p.Running(o.From, h.To, p.Pauses(h.Client)...) > lossNotice(p)
 	}
 	later := timeline.HoldsAfter(p.Holds[0], h.From)
-	if !p.Profile.Work.Job && slices.ContainsFunc(later[:len(later)-len(timeline.HoldsAfter(later, h.To))], ignores) {
+	if slices.ContainsFunc(later[:len(later)-len(timeline.HoldsAfter(later, h.To))], ignores) {
 		return index.Never
 	}
 	switch p.LeaseKind() {

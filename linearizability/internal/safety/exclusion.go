@@ -31,7 +31,6 @@ var exclusionRules = []timeline.Rule{
 	{Property: verdict.TokenOrder, Check: tokensRise},
 	{Property: verdict.MutualExclusion, Check: noOverwrite},
 	{Property: verdict.MutualExclusion, Check: workArrivesInOrder},
-	{Property: verdict.MutualExclusion, Check: jobRunsOnce},
 }
 
 // MutualExclusion checks that no lock has more holders at once than it permits. It first asks the
@@ -379,9 +378,9 @@ func lapseInPause(p *timeline.Pass, h *index.Hold, pause index.Span) time.Durati
 }
 
 // leaderRenews reports whether the subject is a service whose leader was seen to keep renewing a lease
-// of known length. A job does not count, because its requests may all be part of its work.
+// of known length.
 func leaderRenews(p *timeline.Pass) bool {
-	return p.Contract.Lease == history.Renewed && p.Profile.RenewEvery > 0 && !p.Profile.Work.Job
+	return p.Contract.Lease == history.Renewed && p.Profile.RenewEvery > 0
 }
 
 // leaseLastsUntil returns the time until which the lease of a leader lasts at least, if the leader

@@ -4,7 +4,6 @@
 //
 //   - exclusion.go: no more clients hold the lock at once than it permits.
 //   - declared.go: what an application's declared kind of lease excuses.
-//   - job.go: a job that is done only once, such as a migration, is not repeated.
 //   - tokens.go: fencing tokens rise.
 //   - notification.go: a holder that has lost the lock learns of the loss in time.
 //   - answers.go: a lease that has ended does not claim to be valid.

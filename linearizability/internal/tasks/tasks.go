@@ -6,7 +6,7 @@
 // comments. The check reads the history from p, and reports what it finds to p. possession.go
 // works out when a process had a task, interruption.go decides which faults excuse a failure, and
 // slow.go what a slow task explains. loss.go finds the tasks that are lost, and overlap.go the runs of an
-// exclusive job that overlap.
+// exclusive job that overlap. job.go has the rules for a job, whose tasks come to an end.
 //
 // The comments use these terms:
 //
@@ -37,9 +37,9 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Rules returns the properties that make up the verdict on a history of tasks with the contract c, and
+// Rules returns the properties that make up the verdict on a history of tasks with the parameters p, and
 // the rules that check them, in the order of docs/reference/tasks.md.
-func Rules(c history.Contract) ([]verdict.Property, []timeline.Rule) {
+func Rules(p *history.Params) ([]verdict.Property, []timeline.Rule) {
 	properties := []verdict.Property{
 		{Name: verdict.RunsOnce, Class: verdict.Safety, Basis: verdict.Rule},
 		{Name: verdict.Progress, Class: verdict.Liveness, Basis: verdict.Rule},
@@ -48,9 +48,12 @@ func Rules(c history.Contract) ([]verdict.Property, []timeline.Rule) {
 		{Property: verdict.RunsOnce, Check: runsOnce},
 		{Property: verdict.Progress, Check: noneIsLost},
 		{Property: verdict.Progress, Check: replicaGoesOn},
-		{Property: verdict.Progress, Check: liveness.ReplicaSucceeds},
 	}
-	if c.Exclusive {
+	if p.Profile.Work.Tasks.Finite() {
+		rules = []timeline.Rule{{Property: verdict.RunsOnce, Check: doneOnce}, {Property: verdict.Progress, Check: jobEnds}}
+	}
+	rules = append(rules, timeline.Rule{Property: verdict.Progress, Check: liveness.ReplicaSucceeds})
+	if p.Contract.Exclusive {
 		properties = slices.Insert(properties, 0, verdict.Property{Name: verdict.MutualExclusion, Class: verdict.Safety, Basis: verdict.Rule})
 		rules = append(rules, timeline.Rule{Property: verdict.MutualExclusion, Check: noneOverlaps})
 	}

@@ -1,5 +1,5 @@
 about: An application that calls migrate of Flyway 3.2.1 on PostgreSQL.
 build: mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib && javac -cp 'lib/*' -d classes *.java
 probe: >-
-  --backend postgres --work '^migration (begins|ends)'
+  --backend postgres --task '^migration begins' --done '^migration ends'
   -- java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp 'classes:lib/*' Migrate
