@@ -133,6 +133,7 @@ type Failure struct {
 	// On the exit of a replica, it means that the process failed as one does that finds the lock held, or that the probe held it back.
 	Held bool `json:"held,omitzero"`
 	// Refused means that the store returned a non-retryable error, such as permission denied.
+	// On an OpRequest, it means that the store turned down a leader's last request after SIGTERM.
 	// On the exit of a replica, it means that the store rejected a request of the process for a
 	// reason other than a held lock. Only earlier versions recorded that.
 	Refused bool `json:"refused,omitzero"`
@@ -222,7 +223,7 @@ func (e *Event) misplacedField() string {
 		return "unsure"
 	case e.TimedOut && !e.is(failOrInfo, OpAcquire, OpGiveUp) && !e.is(failOnly, OpExit):
 		return "timed_out"
-	case e.Refused && !e.is(failOrInfo, calls...) && !e.is(failOnly, OpExit):
+	case e.Refused && !e.is(failOrInfo, calls...) && !e.is(failOnly, OpExit) && e.Op != OpRequest:
 		return "refused"
 	case e.Held && !e.is(failOrInfo, OpAcquire) && !e.is(failOnly, OpExit):
 		return "held"

@@ -87,7 +87,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		"Confirmed":                   "ask ok",
 		"Background":                  "renew invoke",
 		"Requests=1":                  calls("ok") + calls("fail") + calls("info"),
-		"Refused":                     calls("fail") + calls("info") + "exit fail",
+		"Refused":                     calls("fail") + calls("info") + "request info,exit fail",
 		"Held":                        "acquire fail,acquire info,exit fail",
 		"Unsure":                      "acquire fail",
 		"TimedOut":                    "give-up,acquire fail,acquire info,exit fail",

@@ -74,6 +74,9 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 			add(history.OpExit, map[string]history.Phase{"exit": history.OK, "fails": history.Fail, "killed": history.Info}[op], from, 0)
 		case "request":
 			add(history.OpRequest, history.Info, from, to)
+		case "refused":
+			e.Refused = true
+			add(history.OpRequest, history.Info, from, 0)
 		case "read":
 			e.NoRenewal = true
 			add(history.OpRequest, history.Info, from, 0)
@@ -182,6 +185,10 @@ func TestWork(t *testing.T) {
 		{name: "such a service loses a race", work: refuses, history: "0 work 1 3; 1 duplicate 0.5", want: "c1 replica-fails violation"},
 		{name: "such a service hides the cause", work: refuses, history: "0 work 1 3; 1 rejected 2", want: "c1 replica-fails violation"},
 		{name: "the lock of such a service is a row", work: refuses, history: "0 work 1 3; 1 duplicate-lock 2"},
+		{name: "a refused release", history: "0 work 1 2; 0 refused 2.1; 1 request 2.2; 1 work 5 6", want: "c1 not-freed warning"},
+		{name: "a release that only looks refused", history: "0 work 1 2; 0 refused 2.1; 1 request 4.9; 1 work 5 6"},
+		{name: "a release after the takeover", history: "0 work 1 2; 1 work 4 4.5; 0 refused 4.6; 2 request 4.7; 2 work 8 9"},
+		{name: "a wait without a release", history: "0 work 1 2; 0 request 2; 1 request 2.2; 1 work 5 6"},
 		{name: "an overwritten lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 2", want: "c0 overwrite violation"},
 		{name: "an early takeover from a leader at work", history: "1 claim 1 3; 1 work 1 3.5; 1 cut 1.5 5; 0 claim 3 3", want: "c0 overwrite violation"},
 		{name: "from one that has stopped", history: "1 claim 1 3; 1 work 1 2; 1 cut 1.5 5; 0 claim 3 3", want: "c0 early-takeover warning"},

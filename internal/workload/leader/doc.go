@@ -27,6 +27,7 @@
 //	steps.go      the scripts: when replicas start, and when faults begin and end
 //	latereply.go  the probes that show a lease that is counted from a late reply
 //	comeback.go   the probes that show a former leader freeing the lock of its successor
+//	shutdown.go   the probes in which the leader gets SIGTERM
 //	rival.go      proves or drops work after the guessed end of a lease
 //	group.go      starts a leader and its standbys, and waits for them
 //	measure.go    the first run, and the profile that is measured from it

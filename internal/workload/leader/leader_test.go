@@ -44,6 +44,9 @@ func service(bug, address, lock string) {
 	if program := electors[bug]; program != nil {
 		program(address, lock)
 	}
+	if bug, ok := strings.CutPrefix(bug, "shuts-down-"); ok {
+		shutsDown(bug)(address, lock)
+	}
 	var until atomic.Pointer[time.Time]
 	until.Store(new(time.Time))
 	go func() {

@@ -57,7 +57,7 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	switch f := p.Fault; {
 	case f.Effect == fault.KillMain:
 		m.Trigger = orphanedTrigger
-	case f.Effect == fault.Terminate:
+	case f.Effect == fault.Terminate, signalsInFlight(p):
 		m.Trigger = workload.CanceledCall
 	case f.Impact() == fault.Pauses:
 		m.Trigger = pausedTrigger
@@ -161,6 +161,8 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return s.Kind.Describe().Title
 	case s.Kind == verdict.ReplicaFails:
 		return "A replica fails without any fault"
+	case s.Kind == verdict.NotFreed:
+		return "After " + cause + ", the release is refused, and the successor waits out the lease"
 	case s.Kind == verdict.ShortLease:
 		return "The lease is shorter than --ttl"
 	case s.Kind == verdict.EarlyTakeover, takesOverEarly(r, s):
@@ -246,6 +248,9 @@ func causeOf(p script.Probe, c history.Contract) string {
 	// The lock's requests are all those that are not known to be work. Call them renewals only if the
 	// lock has a lease.
 	renews := c.Lease == history.Renewed
+	if signalsInFlight(p) {
+		return fault.Terminate.Noun() + " during a renewal"
+	}
 	cause := cmp.Or(p.Fault.Effect.Noun(), "a start without any fault")
 	switch {
 	case p.Point.Step == Starting:

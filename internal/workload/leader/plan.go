@@ -169,6 +169,7 @@ func probesOfFirstRun(calm *executor.Result) (probes []script.Probe, cut bool) {
 	return slices.Concat(
 		Probes(work, Params(calm.Scenario).TTL),
 		lateReplyProbes(work, Leader, renewalSite(leading)),
+		shutdownProbes(work, renewalSite(leading)),
 		StartProbes(sites),
 		lateReplyProbes(work, Starting, sites...),
 	), cut
@@ -225,6 +226,7 @@ func (Workload) CheckName(name string) error {
 		StartProbes([]fault.Trigger{request}),
 		TakeoverProbes([]fault.Trigger{request}),
 		lateReplyProbes(work, Leader, request),
+		shutdownProbes(work, request),
 		lateReplyProbes(work, Starting, request),
 		lateReplyProbes(work, Takeover, request),
 	)

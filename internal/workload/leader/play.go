@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -51,6 +52,7 @@ func play(
 		Script:     func() { steps(g) },
 		Line:       g.lineOp,
 		Request:    g.noteRequest,
+		Event:      g.noteOpening,
 		Complete:   g.addLeases,
 		Assess:     g.assess,
 	})
@@ -84,6 +86,11 @@ type group struct {
 	requests *classifier
 	// rival is nil unless the run follows a lead.
 	rival *rival
+	// heldRival reports that the observer's requests have been held back.
+	heldRival bool
+	// opening is the kind of the victim's first unit of work, and opened the time of its last unit of that kind.
+	opening string
+	opened  atomic.Int64
 }
 
 // newGroup returns the group for the probe of s. It returns an error if the application cannot run
@@ -171,12 +178,13 @@ func (g *group) addLeases(r *executor.Result) error {
 			return err
 		}
 	}
-	if g.rival != nil {
+	if g.heldRival {
 		hideRivalDelay(r.Requests)
 	}
 	c.completeWork(r.History, r.Requests)
 	r.AddEvents(c.leaseEvents(r.History, r.Requests))
 	r.AddEvents(c.lateGrants(&r.Params, r.History, r.Requests))
+	g.markRefusedRelease(r)
 	return nil
 }
 

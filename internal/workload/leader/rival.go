@@ -98,19 +98,25 @@ type rival struct {
 // playWithRival plays the script, and lets a rival ask for the lock when the lease of l.client seems to end.
 func (g *group) playWithRival(l lead) {
 	r := &rival{g: g, lead: l, admit: func() {}}
-	r.start = sync.OnceFunc(func() {
-		// The history must not show this fault, which would excuse what follows; see replica.Group.StartHeld.
-		if end, err := g.Driver().World().Inject(delayLockRequests(script.Observer), nil); err == nil {
-			r.admit = func() { _ = end() } // rivalCameInTime notices if the requests do not arrive
-		}
-		g.Replicas()[script.Observer].Start()
-	})
+	r.start = sync.OnceFunc(func() { r.admit = g.startRival() })
 	g.rival = r
 	join := g.Driver().Go(r.run)
 	g.playScript()
 	r.over.Store(true)
 	join()
 	r.admit()
+}
+
+// startRival starts the observer, and holds back its requests for the lock until admit is called.
+func (g *group) startRival() (admit func()) {
+	defer g.Replicas()[script.Observer].Start()
+	g.heldRival = true
+	// The history must not show this fault, which would excuse what follows; see replica.Group.Hold.
+	end, err := g.Driver().World().Inject(delayLockRequests(script.Observer), nil)
+	if err != nil {
+		return func() {} // the lock has no requests that can be held back
+	}
+	return func() { _ = end() } // at worst the rival never asks, which rivalCameInTime notices
 }
 
 // run starts the rival so that its first request is due when the lease ends. An earlier start would be no

@@ -43,6 +43,8 @@ func (g *group) playScript() {
 		// There are two standbys, so the victim need not be the next leader, as watchSurvivor expects.
 		g.disturb(g.lineUp(victim, contender))
 		g.watch(victim)
+	case signalsInFlight(*g.probe):
+		g.playShutdown()
 	case g.probe.Point.Step == Leader:
 		g.disturb(g.lineUp(victim, contender))
 		g.watchSurvivor(victim, contender)
@@ -72,7 +74,8 @@ func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	// replica leads. The victim might wrongly release that leader's lock. The two leaders that result
 	// show only if a third replica is there to take the lock.
 	endsStandby := g.probe.Point.Step == Standby && g.probe.Fault.Impact() == fault.Kills
-	needsThird := endsStandby || g.probe.Reaction == replica.Terminated || g.probe.Reaction == comesBack
+	resumesToExit := g.probe.Reaction == replica.Terminated && !signalsInFlight(*g.probe)
+	needsThird := endsStandby || resumesToExit || g.probe.Reaction == comesBack
 	if needsThird && g.rival == nil { // a rival is the observer too, and starts later
 		standbys = append(standbys, g.Replicas()[script.Roles-1])
 	}

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -34,7 +36,14 @@ func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 	return replica.NewPlayer(setting, func(
 		ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind,
 	) (*executor.Result, error) {
-		r, err := Play(ctx, app, s, backends)
+		var r *executor.Result
+		var err error
+		if s.Probe.Name() == workload.ProbeName(script.Point{Step: Leader}, fault.Terminate, script.Stays) {
+			// Play has no rival, because benchmarks time the takeover with it.
+			r, err = play(ctx, app, s, backends, (*group).playShutdown)
+		} else {
+			r, err = Play(ctx, app, s, backends)
+		}
 		if errors.Is(err, ErrTakesTurns) || errors.Is(err, ErrJob) {
 			err = workload.WrongKind(err)
 		}

@@ -3,6 +3,7 @@
 //
 //   - progress.go: a client that asks for a free lock gets it. free.go works out when a lock is free,
 //     demand.go when a client asks for it, and bound.go has the limit that a random run states.
+//     shutdown.go is about the release of a leader that shuts down.
 //   - termination.go: calls return, they fail only for a reason, and requests come to an end.
 //
 // Begin with waiterGranted in progress.go. The checks have the same form as those of package safety, and

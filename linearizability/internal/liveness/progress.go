@@ -21,6 +21,7 @@ var progressRules = []timeline.Rule{
 	{Property: verdict.Progress, Check: workResumes},
 	{Property: verdict.Progress, Check: releaseFrees, StallProne: true},
 	{Property: verdict.Progress, Check: waiterWakes},
+	{Property: verdict.Progress, Check: shutdownFrees},
 }
 
 // waiterGranted checks that a client which keeps asking is granted a lock that nobody holds, once
