@@ -109,7 +109,7 @@ func ownDeletionLate(x *scene) Cause {
 		return o.Client == q.Client && o.Lease > 0 && o.Sent > q.Sent && o.TookEffect() > 0 && o.TookEffect() < q.Delivered
 	})
 	return sayIf(ok && q.Client == x.Client && overtaken, "c%d's release of one lease took effect during its next.", q.Client).
-		because("its late release removes its own next lease")
+		titled("", "A late release removes the same replica's next lock")
 }
 
 // otherDeletionLate requires that the deletion comes from a former leader. Another replica's may be meant as a takeover.
@@ -117,7 +117,7 @@ func otherDeletionLate(x *scene) Cause {
 	q, ok := x.lastDeletion()
 	return sayIf(ok && q.Client != x.Client && x.did(q.Client, history.OpWork, 0, q.Sent) && x.ledBefore(q.Delivered),
 		"c%d freed the lock after c%d had got it.", q.Client, x.Client).
-		because("a former leader removes its successor's lock")
+		titled("", "A former leader's release frees its successor's lock")
 }
 
 // newcomer returns the fault that hit the replica with the symptom before that had done any work, and its first work.

@@ -6,4 +6,4 @@ bug:
   file: leader.py
   replace: " AND owner = %(me)s"
   with: ""
-  title: "free its successor's lock|^SIGTERM in a standby"
+  title: "frees? its successor's lock|^SIGTERM in a standby"

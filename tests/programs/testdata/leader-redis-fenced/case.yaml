@@ -6,4 +6,4 @@ bug:
   file: leader.mjs
   replace: "redis.eval(RELEASE, 1, LOCK, owner)"
   with: "redis.del(LOCK)"
-  title: "overwrites a valid lease|free its successor's lock"
+  title: "overwrites a valid lease|frees? its successor's lock"
