@@ -39,6 +39,7 @@ func TestJobs(t *testing.T) {
 		"a fixed lease was given up in time":     {job + "Lease=fixed;" + first + "exit! c0 24;" + late, twice},
 		"a fixed lease is taken early":           {job + "Lease=fixed;" + long + second, twice},
 		"a stall outlasts the lease":             {job + long + "stall c-1 21-44;" + late, "ran-twice undecided"},
+		"no stall ends a permanent lease":        {job + "Lease=permanent;" + long + "stall c-1 21-44;" + late, twice},
 		"a stall within the lease":               {job + first + "stall c-1 20-24;" + second, twice},
 		"a wrong clock":                          {job + first + "skew! c1 5-40;" + second, twice},
 		"a lost write":                           {job + first + "lost-write! c0 15-24;" + second, may},

@@ -119,7 +119,10 @@ func (g *group) strikeJob(victim, contender *replica.Replica) (end func()) {
 		end = g.Arm(f)
 		g.lineUp(victim, contender)()
 	}
-	g.Until(g.WorkLimit(), func() bool { return g.Fired() || victim.Status().Exits > 0 })
+	g.Until(g.WorkLimit(), func() bool {
+		s := victim.Status() // a waiting victim that fails on the held lock gets further with its next process
+		return g.Fired() || s.Exits > s.Failures || s.Exits > 0 && at.Step != Waiting
+	})
 	return end
 }
 

@@ -78,9 +78,14 @@ func asked(p *timeline.Pass, r *worklog.TaskRun) time.Duration {
 	return r.Process.From
 }
 
+// expires reports whether time alone may end the job's lock.
+func expires(p *timeline.Pass) bool {
+	return p.Contract.Lease != history.Permanent && !p.Profile.Permanent
+}
+
 // lapsed is like deposed, for a stall.
 func lapsed(p *timeline.Pass, r *worklog.TaskRun, other time.Duration) bool {
-	return asked(p, r) < other && p.ReplicaMayLapse(r.Process.Client, min(other, r.Process.To))
+	return expires(p) && asked(p, r) < other && p.ReplicaMayLapse(r.Process.Client, min(other, r.Process.To))
 }
 
 // deposed reports whether the process of r can have lost its lock unawares by the time at which another began the task.
@@ -89,7 +94,6 @@ func deposed(p *timeline.Pass, r *worklog.TaskRun, other time.Duration) bool {
 	if p.Contract.Lease == history.Fixed && min(other, process.To)-asked(p, r) >= limits.ShortestFixedLease(p.TTL) {
 		return true
 	}
-	expires := p.Contract.Lease != history.Permanent && !p.Profile.Permanent
 	return hit(p, process, other, func(f timeline.Fault) bool {
 		if isolates(f) && !f.OfServer() && f.From <= process.From {
 			return false // the process had no lock to lose
@@ -100,7 +104,7 @@ func deposed(p *timeline.Pass, r *worklog.TaskRun, other time.Duration) bool {
 			length -= p.Params.Stalled(f.From, f.From+length)
 		}
 		long := length >= limits.LeastLeaseLeft(p.TTL)
-		return breaksConnections(f) || expires && long && (f.Impact() == fault.Delays || f.Impact() == fault.Pauses)
+		return breaksConnections(f) || expires(p) && long && (f.Impact() == fault.Delays || f.Impact() == fault.Pauses)
 	})
 }
 
