@@ -45,7 +45,7 @@ func (g *group) shutDown(standbys []*replica.Replica) {
 	victim, observer := g.Replicas()[script.Victim], g.Replicas()[script.Observer]
 	signal, inFlight := fault.Fault{Effect: fault.Terminate, Target: script.Victim}, signalsInFlight(*g.probe)
 	g.WaitBySeed(g.lease)
-	admit := func() {}
+	var admit func()
 	if inFlight {
 		admit = g.Arm(g.probe.Fault)
 		g.Until(g.WorkLimit()+g.probe.Profile.RenewEvery.D(), g.Fired)

@@ -28,8 +28,10 @@ import (
 
 // The steps of a job, besides Work and replica.Server.
 const (
-	// Starting has the victim's requests before its first task, and Finishing the later ones.
-	Starting, Finishing = "starting", "finishing"
+	// Starting has the victim's requests before its first task.
+	Starting = "starting"
+	// Finishing has its later requests.
+	Finishing = "finishing"
 	// Takeover has the further requests with which the victim replaces the expired lock of a dead replica.
 	Takeover = "takeover"
 	// Waiting means that the victim starts while another replica does the job, or after that.
