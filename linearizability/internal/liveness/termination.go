@@ -278,8 +278,12 @@ func mayReportHeldLock(p *timeline.Pass, exit *history.Event) bool {
 	if exit.Held && (w.FailsIfHeld || w.Tasks.Finite()) { // a lock that is a row reports a duplicate key too
 		return true
 	}
-	endless := p.Kind == history.KindTasks && !w.Tasks.Finite()
-	return w.FailsIfHeld && !exit.Refused && (endless || timeline.ReadError(exit.Detail) != timeline.ServerError)
+	return w.FailsIfHeld && !exit.Refused && (isQueue(p) || timeline.ReadError(exit.Detail) != timeline.ServerError)
+}
+
+// isQueue reports whether the history is one of tasks that have no end. Its replicas share no lock.
+func isQueue(p *timeline.Pass) bool {
+	return p.Kind == history.KindTasks && !p.Profile.Work.Tasks.Finite()
 }
 
 // stallExplainsExit reports whether a stall may have made a replica's process exit with an error, by
@@ -330,7 +334,7 @@ func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 // The contract must have a lease that expires. Unlike ReplicasHaveLease, followsLapse does not take
 // regular requests for renewals, because a job without a lease may send them as part of its work.
 func followsLapse(p *timeline.Pass, from, to time.Duration) bool {
-	return p.Contract.Lease.Expires() && slices.ContainsFunc(worklog.Tasks(p.Index.Events).Processes, func(o *worklog.Process) bool {
+	return p.Contract.Lease.Expires() && !isQueue(p) && slices.ContainsFunc(worklog.Tasks(p.Index.Events).Processes, func(o *worklog.Process) bool {
 		until := min(to, o.To)
 		worked := p.FirstKnownLease(o.Client, until) != index.Never
 		return max(from, o.From) <= until && worked && p.ReplicaMayLapse(o.Client, until)
