@@ -31,13 +31,13 @@ func TestCheckOnly(t *testing.T) {
 		},
 	}, {
 		leader,
-		`in-turn together leader/ leader/3/pause standby/0/half-open starting/16/delay-request/cuts-in-and-leaves comes-back
+		`in-turn together leader/ leader/3/pause standby/0/half-open starting/16/delay-request/cuts-in comes-back
 		takeover/2/delay-reply/cut-off server/0/store-restart/long pause/terminate`,
 		map[string]string{"leader/0/partiton": "leader/0/partition", "hold/0/partition": "", "claim/": "", "A.acquire": ""},
 	}, {
 		tasks,
 		`in-turn together work/0/crash/backlog idle/0/partition/resets claim/7/reset-reply ack/1/clock-ahead ack/1/clock-ahead/beyond-bound
-		requeue/1/delay-reply/brief requeue/2/delay-request/brief server/0/store-down`,
+		requeue/1/delay-reply/brief requeue/2/delay-request/brief server/0/store-down starting/16/delay-request/cuts-in-and-leaves`,
 		map[string]string{"claim/1/crahs": "claim/1/crash", "leader/0/partition": "", "ack/1/pause": ""},
 	}} {
 		if err := explore.CheckOnly(c.subject, strings.Fields(c.valid)); err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 const batchFlag = "-batch"
@@ -76,7 +78,7 @@ func TestJobs(t *testing.T) {
 		"correct":                         {"none", "finishing/1/delay-request/cuts-in,finishing/2/delay-request/cuts-in", "", true},
 		"correct, under faults":           {"none", "together,starting,finishing,waiting/1,waiting/2,work/0/pause,work/0/partition,work/0/terminate", "", false},
 		"reads its cursor before locking": {"reads-first", "in-turn", "task/no-fault/ran-twice", true},
-		"records after the release":       {"records-last", "finishing/2/delay-request/cuts-in", "task/late/ran-twice", true},
+		"records after the release":       {"records-last", "finishing/2/delay-request/cuts-in", "/ran-twice", true}, // may show without a fault
 		"takes an error for a no":         {"ignores-errors", "waiting/2/error-reply", "task/interrupted/ran-twice", false},
 		"records before the work":         {"records-first", "work/0/crash", "task/crashed/task-lost", false},
 	}, func(t *testing.T, _ string, c test) {
@@ -92,6 +94,12 @@ func TestJobs(t *testing.T) {
 			t.Fatal(err)
 		}
 		apptest.CheckKinds(t, s, c.want)
+		shows := func(r *executor.Result) bool {
+			return r.Scenario.Probe.Name() == c.only && r.Verdict.Verdict == verdict.Violation
+		}
+		if c.want != "" && !slices.ContainsFunc(s.Probes, shows) {
+			t.Errorf("%s does not show the bug", c.only)
+		}
 		if got := s.Profile.Work.Tasks.Total; got != 2 {
 			t.Errorf("the job has %d tasks, want 2", got)
 		}
