@@ -33,7 +33,9 @@ const maxPackages = 420
 
 // What is slow to compile belongs in this program.
 func TestOtherProgramsAreSmall(t *testing.T) {
-	large := regexp.MustCompile(`(?m)^(k8s\.io|google\.golang\.org|go\.etcd\.io|github\.com/(aws|redis|jackc|moby|testcontainers))/.*`)
+	// Of protobuf, only the wire format is small. All else in that module imports its reflection.
+	large := regexp.MustCompile(`(?m)^(k8s\.io|google\.golang\.org/(api|grpc|protobuf/reflect)|go\.etcd\.io|` +
+		`github\.com/(aws|redis|jackc|moby|testcontainers))/.*`)
 	for _, program := range []string{"../locksim", "../lockbench"} {
 		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", program).Output()
 		if err != nil {
