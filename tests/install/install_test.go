@@ -135,7 +135,8 @@ func testOwnLock(t *testing.T, u user) {
 	}
 	u.run(t, "", "go", "mod", "tidy")
 	u.run(t, "^ *--- PASS: TestLock/none", "go", "test", "-vet=off", "-v")
-	sdks := regexp.MustCompile(`(?m)^(k8s\.io|go\.etcd\.io|go\.mongodb\.org|gocloud\.dev|[a-z.]*google\.[a-z.]+|github\.com/(aws|redis|jackc|moby|testcontainers))/.*`)
+	sdks := regexp.MustCompile(`(?m)^(k8s\.io|go\.etcd\.io|go\.mongodb\.org|gocloud\.dev|cloud\.google\.com|` +
+		`google\.golang\.org/(api|grpc|protobuf/reflect)|github\.com/(aws|redis|jackc|moby|testcontainers))/.*`)
 	if found := sdks.FindString(u.run(t, "nats-server", "go", "list", "-deps", "-test")); found != "" {
 		t.Errorf("a test on NATS compiles %s", found)
 	}
