@@ -281,7 +281,7 @@ func (lab *Lab) open(ctx context.Context, s RunSpec) (err error) {
 	}
 	lab.openedFor = key
 	lab.startSlots = make(chan struct{}, maxStarts)
-	lab.server, err = world.OpenServer(ctx, s.Subject, s.Scenario, lab.Backends)
+	lab.server, err = world.OpenServer(ctx, s.Subject, s.Scenario, s.Fault, lab.Backends)
 	return redact.FromProcess().Error(err)
 }
 

@@ -1,10 +1,14 @@
 package explore_test
 
 import (
+	"context"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/racefile"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
@@ -131,5 +135,26 @@ func TestTheCostOfARaceGrowsLinearly(t *testing.T) {
 	}
 	if few, many := allocations(10), allocations(100); many > 12*few {
 		t.Errorf("10 turns take %.0f allocations, and 100 take %.0f", few, many)
+	}
+}
+
+// A server's clock can be set only if that is asked for at its start.
+func TestRaceGetsAServerThatSuitsItsFaults(t *testing.T) {
+	for steps, want := range map[string]bool{"A acquire\nstore-clock +2s": true, "A acquire": false} {
+		race, err := racefile.Parse([]byte(steps))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var asked []bool
+		kind := backend.Kind{Name: "fake", Open: func(_ context.Context, o backend.Options) (backend.Instance, error) {
+			asked = append(asked, o.ClockFaults)
+			return nil, errors.New("no server")
+		}}
+		subject := builtIn(t, "natslock")
+		subject.RealServer = true
+		_, err = explore.PlayRace(t.Context(), subject, scenario.Scenario{Backend: kind.Name}, "test", race, false, kind)
+		if !slices.Equal(asked, []bool{want}) {
+			t.Errorf("%q: a clock that can be set was asked for: %v, want %t; %v", steps, asked, want, err)
+		}
 	}
 }

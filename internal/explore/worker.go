@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/live/faketime"
@@ -49,8 +49,7 @@ func (w *Worker) Add(ctx context.Context, subject subjects.Subject, s scenario.S
 	}
 	// Start and stop the kind of server that the probes will need.
 	subject.RealServer = subject.RealServer || subject.Application != nil
-	s.Probe = &script.Probe{Script: script.Once}
-	server, err := world.OpenServer(ctx, subject, s, backends)
+	server, err := world.OpenServer(ctx, subject, s, fault.Fault{}, backends)
 	if err != nil {
 		return err
 	}

@@ -44,9 +44,10 @@ type Server struct {
 var ErrOpen = errors.New("cannot open backend")
 
 // OpenServer opens the backend that the scenario names, with a new namespace for the data. The
-// parameter kinds lists the available backends; see backend.Find. OpenServer returns an error if
-// the subject cannot run on that backend. If OpenServer succeeds, the caller must close the Server.
-func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenario, kinds []backend.Kind) (*Server, error) {
+// parameter kinds lists the available backends; see backend.Find. f is the fault that the first run
+// will inject, or zero. OpenServer returns an error if the subject cannot run on that backend. If
+// OpenServer succeeds, the caller must close the Server.
+func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenario, f fault.Fault, kinds []backend.Kind) (*Server, error) {
 	k, err := backend.Find(kinds, s.Backend)
 	switch {
 	case err != nil:
@@ -65,11 +66,11 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	// hold. The server must be for the probes that disturb it, which have a server to themselves. And
 	// the subject must open its own connections (RealServer), because a lock that uses a Store never
 	// depends on the server's clock.
-	o.ClockFaults = s.Probe != nil && s.Probe.Fault.Target == fault.Store && subject.RealServer
+	o.ClockFaults = f.Target == fault.Store && subject.RealServer
 	// Each probe of an application has a server to itself, which needs a settable clock only if
 	// the probe's fault sets that clock.
 	if subject.Application != nil {
-		o.ClockFaults = s.Probe.Fault.Effect == fault.StoreClock
+		o.ClockFaults = f.Effect == fault.StoreClock
 	}
 	if subject.BucketTTL {
 		o.Expiry = s.TTL.D()

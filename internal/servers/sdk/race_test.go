@@ -38,7 +38,7 @@ func raceWorld(t *testing.T, name string) (*world.Live, *[2]lock.Store) {
 	require.Enabled(t, k.Server)
 	s := scenario.Scenario{Backend: name, Clients: 2, TTL: scenario.Duration(time.Minute)}.WithDefaults()
 	s.Probe = &script.Probe{Race: "version 1"}
-	server, err := world.OpenServer(t.Context(), reference.Subject(), s, []backend.Kind{k})
+	server, err := world.OpenServer(t.Context(), reference.Subject(), s, fault.Fault{}, []backend.Kind{k})
 	require.Server(t, k.Server, err)
 	t.Cleanup(func() { must(t, server.Close()) })
 	var stores [2]lock.Store
