@@ -48,8 +48,8 @@ func replayCommand() *cobra.Command {
 lists calls, and what happens to their requests:
 
   A acquire
-  hold A write as renewal    # waits until A sends one
-  B acquire                  # waits until A's lease has expired
+  hold A every write as renewal    # waits until A sends one
+  B acquire                        # waits until A's lease has expired
   deliver renewal
   C try -> refused
 
