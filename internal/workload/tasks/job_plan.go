@@ -41,15 +41,34 @@ const (
 // errJob ends a first run whose tasks have come to an end.
 var errJob = errors.New("the program is a job")
 
-// turnsOutJob stops a first run with errJob, and reports true, if a replica that started well after the last task
-// has found nothing to do. Until then, the next run of a periodic job may just not have been due.
-func (g *group) turnsOutJob() bool {
+// ranDry reports whether a replica that started well after the last task has found nothing to do. Until then, the
+// next run of a periodic job may just not have been due.
+func ranDry(l *worklog.TaskLog) bool {
 	const quiet = 3 * time.Second
-	over := func(l *worklog.TaskLog) bool { return len(l.Tasks) > 0 && l.SucceedsAfter(l.LastReport()+quiet) }
-	if g.Measures() && g.app.Load == "" && g.tasksShow(over) {
+	return len(l.Tasks) > 0 && l.SucceedsAfter(l.LastReport()+quiet)
+}
+
+// turnsOutJob stops a first run with errJob, and reports true, if its tasks have come to an end.
+func (g *group) turnsOutJob() bool {
+	if g.Measures() && g.app.Load == "" && g.tasksShow(ranDry) {
 		g.Stop(errJob)
 	}
 	return g.Stopped() != nil
+}
+
+// refuseLongJob returns an error if r is the probe of a job that was taken for a queue, because the first run did not
+// see its end. The tasks of a periodic job end too, if a fault leaves its lock stuck. But they go on without the fault.
+func refuseLongJob(ctx context.Context, app *subjects.Application, r *executor.Result, backends []backend.Kind) error {
+	s, l := r.Scenario, worklog.Tasks(r.History)
+	if app.Load != "" || s.Probe.Profile.Work.Tasks.Finite() || !ranDry(l) {
+		return nil
+	}
+	s.Probe = &script.Probe{Script: replica.InTurn}
+	if _, err := play(ctx, app, s, backends, func(g *group) { g.startFirst(2 * len(l.Tasks)) }); !errors.Is(err, errJob) {
+		return context.Cause(ctx)
+	}
+	return fmt.Errorf("the program is a job that ends after about %d tasks, which take too long to test; "+
+		"give it less to do, such as three tasks of 0.3s", len(l.Tasks))
 }
 
 // measureJob stands for the first run of a job. One replica does the job alone, another meets a held lock, and the result

@@ -180,3 +180,18 @@ func TestWrongJobSetup(t *testing.T) {
 		}
 	})
 }
+
+// The first run sees no end of this job, but a probe with a long fault does.
+func TestLongJobIsNotBlamedForItsEnd(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const script = `exec 9>{shared}/lock; flock 9
+		while i=$(ls {shared} | wc -l); test $i -le 24; do echo begin $i; sleep 0.3; echo end $i; : >{shared}/$i; done`
+	a := subjects.Application{Command: []string{"sh", "-c", script}, Task: `^begin (\d+)`, Done: `^end (\d+)`, TTL: history.Duration(5 * time.Second)}
+	s, err := apptest.Run(t, "none", a, "work/0/pause")
+	if err == nil { // on a busy host, the first run may last until the end
+		apptest.CheckKinds(t, s, "")
+	} else if !strings.Contains(err.Error(), "less to do") {
+		t.Error(err)
+	}
+}

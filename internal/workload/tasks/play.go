@@ -46,6 +46,11 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 		// Start again, so that no task is counted both by its lines and by its call.
 		return Play(ctx, withoutPatterns(app), s, backends)
 	}
+	if err == nil {
+		if err := refuseLongJob(ctx, app, r, backends); err != nil {
+			return nil, err
+		}
+	}
 	return r, err
 }
 
