@@ -116,12 +116,8 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	}
 	for i, failure := range failures {
 		c.progress(rowStep(i, len(failures), string(failure), 0))
-		s.Probe = &script.Probe{
-			Script:  replica.InTurn,
-			Point:   script.Point{Step: step},
-			Fault:   fault.Fault{Effect: failure},
-			Profile: m,
-		}
+		s.Probe = new(replica.FaultProbe(step, 0, fault.Fault{Effect: failure}, script.Stays))
+		s.Probe.Profile = m
 		var t tally
 		var all sync.WaitGroup
 		errs := make([]error, cmp.Or(c.Samples, DefaultApplicationSamples))

@@ -29,17 +29,11 @@ func comebackProbes(work history.Work) (probes []script.Probe) {
 	if !work.Leader.Lock {
 		return nil
 	}
-	add := func(index int, f fault.Fault) {
-		probes = append(probes, script.Probe{
-			Script: replica.InTurn, Point: script.Point{Step: Leader, Index: index}, Fault: f, Reaction: comesBack,
-		})
-	}
 	// The probe with SIGTERM also delays a request; see delayRelease.
 	for _, effect := range []fault.Effect{fault.Partition, fault.Pause, fault.Terminate} {
-		add(0, fault.Fault{Effect: effect, Target: script.Victim})
+		probes = append(probes, replica.FaultProbe(Leader, 0, fault.Fault{Effect: effect, Target: script.Victim}, comesBack))
 	}
-	add(classIndex[fault.LockRequests], delayLockRequests(script.Victim))
-	return probes
+	return append(probes, replica.FaultProbe(Leader, classIndex[fault.LockRequests], delayLockRequests(script.Victim), comesBack))
 }
 
 // delayLockRequests returns a fault that holds up all of a replica's requests for the lock.

@@ -32,12 +32,8 @@ func lateReplyProbes(work history.Work, step string, requests ...fault.Trigger) 
 		return nil
 	}
 	for i, t := range requests {
-		probes = append(probes, script.Probe{
-			Script:   replica.InTurn,
-			Point:    script.Point{Step: step, Index: i + 1},
-			Fault:    fault.Fault{Effect: fault.DelayReply, Target: script.Victim, Trigger: t},
-			Reaction: cutOff,
-		})
+		delay := fault.Fault{Effect: fault.DelayReply, Target: script.Victim, Trigger: t}
+		probes = append(probes, replica.FaultProbe(step, i+1, delay, cutOff))
 	}
 	return probes
 }

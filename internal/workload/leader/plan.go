@@ -105,22 +105,12 @@ func refutesLease(m history.Profile, crash *executor.Result, takeover history.Du
 	return takeover.D() < limits.ShortestRenewedLease(m.Lease.D()) || keptOut(m.Work, crash, renewed+m.Lease.D())
 }
 
-// crashProbe returns the probe that measures the takeover, with the profile m.
-func crashProbe(m history.Profile) script.Probe {
-	return script.Probe{
-		Script:  replica.InTurn,
-		Point:   script.Point{Step: Leader},
-		Fault:   fault.Fault{Effect: fault.Crash},
-		Profile: m,
-	}
-}
-
 // crashLeader plays a probe in which the leader crashes, with waits that are timed by the profile
 // m. It returns the run, and the time of the takeover, which is 0 if there was none.
 func crashLeader(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m history.Profile,
 ) (*executor.Result, scenario.Duration, error) {
-	s.Probe = new(crashProbe(m))
+	s.Probe = new(replica.CrashProbe(Leader, m))
 	var takeover scenario.Duration
 	var crashed bool
 	crash, err := replica.PlayCrash(ctx, play, s, func(r *executor.Result) bool {
@@ -221,7 +211,7 @@ func (Workload) CheckName(name string) error {
 	work := history.Work{Leader: all, Standby: all}
 	request := fault.Trigger{Nth: 1}
 	possible := slices.Concat(
-		[]script.Probe{{Script: replica.InTurn}, {Script: replica.Together}},
+		replica.CalmProbes(),
 		Probes(work, time.Second), // no name depends on the lease
 		StartProbes([]fault.Trigger{request}),
 		TakeoverProbes([]fault.Trigger{request}),

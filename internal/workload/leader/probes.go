@@ -70,9 +70,7 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []script.Probe) {
 	add := func(index int, t fault.Trigger, r script.Reaction) {
 		f.Trigger = t
-		probes = append(probes, script.Probe{
-			Script: replica.InTurn, Point: script.Point{Step: step, Index: index}, Fault: f, Reaction: r,
-		})
+		probes = append(probes, replica.FaultProbe(step, index, f, r))
 	}
 	info := f.Effect.Info()
 	// Add the probes in which the fault is aimed at no request, and begins at once. The effect gets
@@ -135,9 +133,7 @@ func takesLockByClock(f fault.Fault, step string) bool {
 func StartProbes(requests []fault.Trigger) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}
-		probes = append(probes, script.Probe{
-			Script: replica.InTurn, Point: script.Point{Step: Starting, Index: index}, Fault: f, Reaction: r,
-		})
+		probes = append(probes, replica.FaultProbe(Starting, index, f, r))
 	}
 	// Cut the victim off from the server from the beginning.
 	add(0, fault.Partition, fault.Trigger{}, script.Stays)

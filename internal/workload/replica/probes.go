@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
@@ -24,6 +25,18 @@ const (
 
 // CalmProbes returns the probes that have no fault.
 func CalmProbes() []script.Probe { return []script.Probe{{Script: InTurn}, {Script: Together}} }
+
+// FaultProbe returns the probe with the fault f and the reaction r. The step and the index are those of its script.Point.
+func FaultProbe(step string, index int, f fault.Fault, r script.Reaction) script.Probe {
+	return script.Probe{Script: InTurn, Point: script.Point{Step: step, Index: index}, Fault: f, Reaction: r}
+}
+
+// CrashProbe returns the probe that measures the takeover, with the profile m. The victim crashes in the given step.
+func CrashProbe(step string, m history.Profile) script.Probe {
+	p := FaultProbe(step, 0, fault.Fault{Effect: fault.Crash}, script.Stays)
+	p.Profile = m
+	return p
+}
 
 // Server is the step (script.Point.Step) in which the fault hits the server. Each workload defines
 // the steps in which a fault hits a replica.

@@ -26,12 +26,7 @@ func backlogProbes(m history.TaskProfile) (probes []script.Probe) {
 		return nil
 	}
 	for _, effect := range []fault.Effect{fault.Crash, fault.Terminate} {
-		probes = append(probes, script.Probe{
-			Script:   replica.InTurn,
-			Point:    script.Point{Step: Work},
-			Fault:    fault.Fault{Effect: effect},
-			Reaction: backlog,
-		})
+		probes = append(probes, replica.FaultProbe(Work, 0, fault.Fault{Effect: effect}, backlog))
 	}
 	return probes
 }

@@ -200,18 +200,15 @@ func storeJobTakeover(m *history.Profile, crash *executor.Result, ttl history.Du
 
 // jobProbes returns the probes with a fault for a job, the simplest first.
 func jobProbes(p history.Params) (probes []script.Probe) {
-	add := func(step string, index int, f fault.Fault, r script.Reaction) {
-		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: step, Index: index}, Fault: f, Reaction: r})
-	}
 	for _, probe := range Probes(p) {
 		step, effect := probe.Point.Step, probe.Fault.Effect
 		if (step == Work || step == replica.Server) && (probe.Reaction == script.Stays || probe.Reaction == script.Declared) {
 			probes = append(probes, probe)
 		} else if step == Idle && (effect == fault.Terminate || effect == fault.ClockOffset) {
-			add(Waiting, 0, probe.Fault, script.Stays)
+			probes = append(probes, replica.FaultProbe(Waiting, 0, probe.Fault, script.Stays))
 		}
 	}
-	add(Starting, 0, fault.Fault{Effect: fault.Partition}, script.Stays)
+	probes = append(probes, replica.FaultProbe(Starting, 0, fault.Fault{Effect: fault.Partition}, script.Stays))
 	count := map[string]int{}
 	for line := range strings.Lines(p.Profile.Work.Tasks.Sites) {
 		step, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
@@ -223,7 +220,7 @@ func jobProbes(p history.Params) (probes []script.Probe) {
 			if v.effect == fault.Crash {
 				t.Moment = fault.Applied
 			}
-			add(step, count[step], fault.Fault{Effect: v.effect, Trigger: t}, v.reaction)
+			probes = append(probes, replica.FaultProbe(step, count[step], fault.Fault{Effect: v.effect, Trigger: t}, v.reaction))
 		}
 	}
 	return probes

@@ -61,23 +61,13 @@ func isResumed(r *executor.Result) bool {
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, _ bool,
 ) (*executor.Result, error) {
-	s.Probe = new(crashProbe(*m))
+	s.Probe = new(replica.CrashProbe(Work, *m))
 	crash, err := replica.PlayCrash(ctx, play, s, hitsTask)
 	if err != nil {
 		return nil, err
 	}
 	storeTakeover(m, crash, s.TTL)
 	return crash, nil
-}
-
-// crashProbe returns the probe that measures the takeover, with the profile m.
-func crashProbe(m history.Profile) script.Probe {
-	return script.Probe{
-		Script:  replica.InTurn,
-		Point:   script.Point{Step: Work},
-		Fault:   fault.Fault{Effect: fault.Crash},
-		Profile: m,
-	}
 }
 
 // hitsTask reports whether the crash in r came during a task that then had to begin again. A run may also
@@ -92,7 +82,7 @@ func hitsTask(r *executor.Result) bool {
 	return t == nil || !t.Done || runAfter(t, f.At) != nil // t is nil if the tasks are too short to hit
 }
 
-// storeTakeover stores in m what a run of crashProbe has shown; see MeasureCrash.
+// storeTakeover stores in m what a run of replica.CrashProbe has shown; see MeasureCrash.
 func storeTakeover(m *history.Profile, crash *executor.Result, ttl history.Duration) {
 	if m.Work.Tasks.Finite() {
 		storeJobTakeover(m, crash, ttl)

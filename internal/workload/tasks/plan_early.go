@@ -60,7 +60,7 @@ func (e *planner) glance(ctx context.Context) (bool, error) {
 	e.glanced = results[0].Scenario.Probe.Profile
 	e.planEarly(e.glanced, false)
 	if !e.SelectsOnly(func(p script.Probe) bool { return !p.HasFault() }) {
-		e.awaitCrash = e.Measure(workload.Assignment{Probe: crashProbe(e.glanced), Placement: e.Placement})
+		e.awaitCrash = e.Measure(workload.Assignment{Probe: replica.CrashProbe(Work, e.glanced), Placement: e.Placement})
 	}
 	return true, nil
 }

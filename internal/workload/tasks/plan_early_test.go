@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -163,7 +164,7 @@ func TestOnlyEarlyRunOfDeathGivesUpOnTaskEarly(t *testing.T) {
 		"planned crash":   {measured, fault.Crash, false},
 	} {
 		r := &executor.Result{Outcome: new(executor.Outcome)}
-		r.Scenario = scenario.Scenario{Application: &subjects.Application{TTL: declaredTTL}, Probe: new(crashProbe(c.profile))}
+		r.Scenario = scenario.Scenario{Application: &subjects.Application{TTL: declaredTTL}, Probe: new(replica.CrashProbe(Work, c.profile))}
 		r.Scenario.Probe.Fault.Effect = c.effect
 		r.Scenario.Probe.Profile.Work.Tasks.Ends = true
 		r.Params = Params(r.Scenario)

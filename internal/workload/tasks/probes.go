@@ -123,7 +123,7 @@ func Probes(p history.Params) (probes []script.Probe) {
 func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.Probe {
 	// An effect on messages hits every request while the fault lasts.
 	f.Every = f.Effect.Info().OnMessage()
-	p := script.Probe{Script: replica.InTurn, Point: at, Fault: f}
+	p := replica.FaultProbe(at.Step, at.Index, f, script.Stays)
 	other := p
 	switch {
 	case f.Effect == fault.ClockOffset:
@@ -153,11 +153,7 @@ func StaysDown(p script.Probe) bool {
 // Requeue. at.Index says which one: it counts from 1 in the list that Requests returns. During the
 // probe, chooseRequests recognizes that request.
 func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
-	p := script.Probe{
-		Script: replica.InTurn,
-		Point:  at,
-		Fault:  fault.Fault{Effect: effect, Trigger: fault.Trigger{Class: fault.ChosenRequests, Nth: 1}},
-	}
+	p := replica.FaultProbe(at.Step, at.Index, fault.Fault{Effect: effect, Class: fault.ChosenRequests, Nth: 1}, script.Stays)
 	switch effect {
 	case fault.Crash, fault.Pause:
 		p.Fault.Moment = fault.Applied

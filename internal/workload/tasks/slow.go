@@ -27,7 +27,7 @@ func callProbes(p history.Params) (probes []script.Probe) {
 		return nil
 	}
 	add := func(at script.Point, effect fault.Effect, r script.Reaction) {
-		probes = append(probes, script.Probe{Script: replica.InTurn, Point: at, Fault: fault.Fault{Effect: effect}, Reaction: r})
+		probes = append(probes, replica.FaultProbe(at.Step, at.Index, fault.Fault{Effect: effect}, r))
 	}
 	add(script.Point{Step: Work}, fault.SlowTask, script.Stays)
 	add(script.Point{Step: Work}, fault.TaskError, script.Stays)
