@@ -2,6 +2,7 @@ package workload
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -184,6 +185,16 @@ func (e *Exploration) NoteNoRequests(r *executor.Result, dir string, ownProcess 
 		why = err.Error()
 	}
 	e.NoteNotTested("faults at file calls", why+", so only chance shows a race")
+}
+
+// Contradict records how the subject contradicts a declaration. It does nothing if the text is empty.
+func (e *Exploration) Contradict(how string) {
+	if how != "" {
+		e.Incomplete = how
+		// Tell the user at once. The summary comes only when all probes have run, and shows
+		// e.Incomplete only if there is no violation.
+		e.Notify(strings.ToUpper(how[:1]) + how[1:] + ".")
+	}
 }
 
 // ForContract returns the probes that stand for the given ones, under the contract that the subject

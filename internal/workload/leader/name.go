@@ -157,8 +157,6 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	switch {
 	case s.Kind == verdict.ReplicaFails && failsAfterDeletion(r, s):
 		return "A replica deletes the record of another, which then fails"
-	case s.Kind == verdict.ReplicaFails && p.HasFault():
-		return s.Kind.Describe().Title
 	case s.Kind == verdict.ReplicaFails:
 		return "A replica fails without any fault"
 	case s.Kind == verdict.NotFreed:

@@ -33,13 +33,21 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	if err := e.MeasureApplication(ctx, MeasureCrash, e.planEarly, e.needsTakeover); err != nil {
 		return err
 	}
-	e.checkDeclaration()
+	e.Contradict(contradiction(e.Subject.Application.Lease, e.Profile, e.lastCrash()))
 	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
 	// Call noteNoTakeover even after an error, because the user may still get a summary of the probes
 	// that have run.
 	e.noteNoTakeover()
 	e.noteLostLeads()
 	return err
+}
+
+// lastCrash returns the last run of the measurement that had a crash, or nil.
+func (e *planner) lastCrash() *executor.Result {
+	if len(e.Crashes) == 0 {
+		return nil
+	}
+	return e.Crashes[len(e.Crashes)-1]
 }
 
 // MeasureCrash measures the time of a takeover; see replica.CrashFunc. It plays a run in which the
@@ -177,11 +185,7 @@ func (e *planner) planFaults() {
 	// operation, such as GET, counts as a poll if standbys send it, but the leader did not need it to
 	// take the free lock.
 	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
-	var takeover []wire.Request
-	if len(e.Crashes) > 0 {
-		takeover = slices.DeleteFunc(takeoverRequests(e.Crashes[len(e.Crashes)-1]), onlyWaits)
-	}
-	sites, takeoverIsCut := startSites(takeover)
+	sites, takeoverIsCut := startSites(slices.DeleteFunc(takeoverRequests(e.lastCrash()), onlyWaits))
 	e.AddSupported(TakeoverProbes(sites))
 	e.AddSupported(lateReplyProbes(work, Takeover, sites...))
 	if startIsCut || takeoverIsCut {
@@ -264,15 +268,13 @@ func hasOp(requests []wire.Request, op string) bool {
 // takeoverRequests returns the distinct requests that the contender sent after the leader's crash,
 // and before the contender's first unit of work.
 func takeoverRequests(crash *executor.Result) (requests []wire.Request) {
-	works := slices.IndexFunc(crash.History, func(e history.Event) bool {
-		return e.Op == history.OpWork && e.Client == script.Contender
-	})
-	if works < 0 || len(crash.Firings) == 0 {
+	if crash == nil || len(crash.Firings) == 0 {
 		return nil
 	}
+	works := first(crash.History, history.OpWork, script.Contender)
 	seen := map[string]bool{}
 	for _, q := range crash.Requests {
-		between := crash.Firings[0].At < q.Sent && q.Sent < crash.History[works].Time()
+		between := crash.Firings[0].At < q.Sent && q.Sent < works.Time()
 		if between && q.Client == script.Contender && !seen[q.Text] {
 			seen[q.Text] = true
 			requests = append(requests, q)
@@ -290,11 +292,7 @@ func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Req
 	// firstEventAt returns the time of the victim's first event with the given op. If there is no such
 	// event, it returns the end of the run.
 	firstEventAt := func(op history.Op) time.Duration {
-		i := slices.IndexFunc(calm.History, func(e history.Event) bool { return e.Op == op && e.Client == script.Victim })
-		if i >= 0 {
-			return time.Duration(calm.History[i].At)
-		}
-		return calm.Params.End
+		return cmp.Or(time.Duration(first(calm.History, op, script.Victim).At), calm.Params.End)
 	}
 	works := firstEventAt(history.OpWork)
 	exits := firstEventAt(history.OpExit)

@@ -4,26 +4,12 @@ package leader
 // declaration would excuse real bugs, so a run that contradicts it cannot be OK.
 
 import (
-	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 )
-
-// checkDeclaration marks the exploration as incomplete if the measurement contradicts --lease.
-func (e *planner) checkDeclaration() {
-	var crash *executor.Result
-	if len(e.Crashes) > 0 {
-		crash = e.Crashes[len(e.Crashes)-1]
-	}
-	if how := contradiction(e.Subject.Application.Lease, e.Profile, crash); how != "" {
-		e.Incomplete = how
-		// The summary shows e.Incomplete only if there is no violation.
-		e.Notify(strings.ToUpper(how[:1]) + how[1:] + ".")
-	}
-}
 
 // contradiction says how the profile m, or the run in which the leader crashed, contradicts the declared kind
 // of lease. It returns "" if neither does. The run is nil if no crash was measured.

@@ -198,10 +198,7 @@ func (g *group) assess(r *executor.Result) {
 	worked := func(r *replica.Replica) bool { return r.Status().Progress > 0 }
 	switch {
 	case limits.StallHidesOverlap(&r.Params, r.History):
-		const why = "the host stalled so much that two replicas may only have seemed to work in turn"
-		r.History = append(r.History, history.Event{
-			At: int64(r.Params.End), Op: history.OpSkip, Phase: history.Info, Detail: why,
-		})
+		r.Skip("the host stalled so much that two replicas may only have seemed to work in turn")
 	case aimsAtTakeover(*g.probe) && !slices.ContainsFunc(g.Replicas()[script.Contender:], worked):
 		r.Outcome.Status = executor.ProbeNoTakeover
 	}

@@ -77,8 +77,7 @@ func followLead(ctx context.Context, r *executor.Result, playWithRival func(*lea
 
 // judged returns a checked copy of r.
 func judged(ctx context.Context, r *executor.Result) *executor.Result {
-	checked := *r
-	checked.Outcome = new(*r.Outcome)
-	workload.Judge(ctx, &checked)
-	return &checked
+	checked := r.Clone()
+	workload.Judge(ctx, checked)
+	return checked
 }

@@ -36,16 +36,6 @@ func (e *planner) contract() history.Contract {
 // declareExpiry is the advice for a lease that expires, although it is declared not to.
 const declareExpiry = `declare it "renewed" or "fixed", and give its length with --ttl`
 
-// contradict records how the lock contradicts a declaration. It does nothing if the text is empty.
-func (e *planner) contradict(how string) {
-	if how != "" {
-		e.Incomplete = how
-		// Tell the user at once. The summary comes only when all probes have run, and shows
-		// e.Incomplete only if there is no violation.
-		e.Notify(strings.ToUpper(how[:1]) + how[1:] + ".")
-	}
-}
-
 // contradiction says how the measurement contradicts a declaration, or returns "" if it does not.
 func (e *planner) contradiction() string {
 	return cmp.Or(e.wrongLeaseKind(), e.wrongSharing(), e.wrongFencing())
@@ -199,7 +189,7 @@ func (e *planner) testLeaseKind(ctx context.Context) error {
 	case takenDuringPause(r):
 		// The checker reports this as two holders only if the lock gives its holder no deadline. So
 		// record the contradiction here.
-		e.contradict("the lease is declared to end with its connection, but it ended while its holder was only paused; " + declareExpiry)
+		e.Contradict("the lease is declared to end with its connection, but it ended while its holder was only paused; " + declareExpiry)
 	}
 	return nil
 }

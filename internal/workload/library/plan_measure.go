@@ -90,7 +90,7 @@ func (e *planner) measure(ctx context.Context) (err error) {
 		missedRenewal := !m.Renewed && allStalled(ofScript(results, script.Hold))
 		slowHandOff := m.HandOff.D() > timing.SlowHandOff(ttl.D()) && allStalled(ofScript(results, script.Waiter))
 		if !slowTakeover && !missedRenewal && !slowHandOff {
-			e.contradict(e.contradiction())
+			e.Contradict(e.contradiction())
 			return nil
 		}
 	}

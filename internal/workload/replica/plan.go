@@ -118,10 +118,16 @@ func (e *Planner) MeasureApplication(
 		if skipped {
 			return nil, nil
 		}
-		return e.repeatingCrash(measureCrash)(ctx, play, s, m, strict)
+		// Measure again if stalls have inflated the time of the takeover.
+		unmeasured := *m
+		measure := func() (*executor.Result, error) {
+			*m = unmeasured
+			return measureCrash(ctx, play, s, m, strict)
+		}
+		return e.untilUnspoiled(ctx, measure, func(r *executor.Result) bool { return spoilsTakeover(r, *m) })
 	}
 	play := func(s scenario.Scenario) (*executor.Result, error) { return e.play(ctx, *s.Probe) }
-	_, crash, err := Measure(ctx, e.repeatingCalm(ctx, play), e.Scenario, e.Strict, measureIfNeeded)
+	_, crash, err := Measure(ctx, play, e.Scenario, e.Strict, measureIfNeeded)
 	if err != nil {
 		return err
 	}
@@ -132,19 +138,23 @@ func (e *Planner) MeasureApplication(
 	return nil
 }
 
-// play plays one run of the measurement, and remembers it.
+// play plays one run of the measurement, and remembers it. It repeats the run without a fault if stalls have
+// spoiled the profile which that run has measured.
 func (e *Planner) play(ctx context.Context, p script.Probe) (*executor.Result, error) {
-	await := e.Measure(workload.Assignment{Probe: p, Placement: e.Placement})
+	a := workload.Assignment{Probe: p, Placement: e.Placement}
 	if p.HasFault() {
-		return e.AwaitCrash(ctx, await)
+		return e.AwaitCrash(ctx, e.Measure(a))
 	}
-	e.Measuring("how the replicas work without a fault")
-	results, err := await(ctx)
-	if err != nil {
-		return nil, err
-	}
-	e.Calm = results[0]
-	return e.Calm, nil
+	return e.untilUnspoiled(ctx, func() (*executor.Result, error) {
+		await := e.Measure(a)
+		e.Measuring("how the replicas work without a fault")
+		results, err := await(ctx)
+		if err != nil {
+			return nil, err
+		}
+		e.Calm = results[0]
+		return e.Calm, nil
+	}, spoilsProfile)
 }
 
 // AwaitCrash waits for a run of the measurement that has a crash, and adds it to e.Crashes. The await

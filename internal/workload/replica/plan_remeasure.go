@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
-	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -19,30 +18,6 @@ import (
 
 // stalledMeasurement is the reason why an exploration is incomplete if its profile cannot be trusted.
 const stalledMeasurement = "the host stalled too much to measure the program; try a longer lease or an idle host"
-
-// repeatingCalm returns a PlayFunc that is like play, but repeats the run without a fault if stalls have
-// spoiled the profile that the run has measured.
-func (e *Planner) repeatingCalm(ctx context.Context, play PlayFunc) PlayFunc {
-	return func(s scenario.Scenario) (*executor.Result, error) {
-		if s.Probe.HasFault() {
-			return play(s)
-		}
-		return e.untilUnspoiled(ctx, func() (*executor.Result, error) { return play(s) }, spoilsProfile)
-	}
-}
-
-// repeatingCrash returns a CrashFunc that is like measureCrash, but measures again if stalls have
-// inflated the time of the takeover.
-func (e *Planner) repeatingCrash(measureCrash CrashFunc) CrashFunc {
-	return func(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool) (*executor.Result, error) {
-		unmeasured := *m
-		measure := func() (*executor.Result, error) {
-			*m = unmeasured
-			return measureCrash(ctx, play, s, m, strict)
-		}
-		return e.untilUnspoiled(ctx, measure, func(r *executor.Result) bool { return spoilsTakeover(r, *m) })
-	}
-}
 
 // spoilsTakeover reports whether stalls have inflated m.Takeover, which was measured in the given run.
 // Only the stalls within the takeover count, and not those with which the replicas started.

@@ -251,9 +251,7 @@ func (g *Group) record() (*executor.Result, error) {
 		if !worked {
 			r.History = nil // no replica has worked, so there is nothing to check
 		}
-		r.History = append(r.History, history.Event{
-			At: int64(p.End), Op: history.OpSkip, Phase: history.Info, Detail: ErrSlowStart.Error(),
-		})
+		r.Skip(ErrSlowStart.Error())
 	case g.probe.HasFault() && !g.fired.Load() && unread == "":
 		r.Outcome.Status = executor.ProbeNotReached
 	default:
