@@ -18,8 +18,7 @@ var errBudget = errors.New("the budget has ended")
 // clear whether the baseline accepts g.
 // A likely probe often fails before the simpler probe has run whose name is in the baseline's ID.
 func (e *engine) mayBeListed(g *group) bool {
-	fails := e.grave(g.symptom) && g.confirmed && !g.accepted
-	return fails && e.mayAccept(g.symptom) && (!e.started || e.outOfBudget && !e.isSettled(g))
+	return e.fails(g) && e.mayAccept(g.symptom) && (!e.started || e.outOfBudget && !e.isSettled(g))
 }
 
 // describeUntried returns the text of Summary.OutOfBudget. Of the planned probes, untried have had no run.

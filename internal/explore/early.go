@@ -127,7 +127,7 @@ func (r run) isGuessed(s verdict.Symptom) bool {
 // dependsOnWaits reports whether the short run r may have the symptom s only because it has waited too
 // little. For example, a lock seems stuck after a crash until its slow takeover has been measured.
 func (r run) dependsOnWaits(s verdict.Symptom) bool {
-	late := isLiveness(r.Result, s) || s.Kind == verdict.TaskLost || s.Timing && !workload.Harms(s)
+	late := workload.IsLiveness(r.Result, s) || s.Kind == verdict.TaskLost || s.Timing && !workload.Harms(s)
 	return late && s.Kind != verdict.ReplicaFails
 }
 

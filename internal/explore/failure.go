@@ -206,10 +206,3 @@ func Needs(earlier []string) string {
 	return fmt.Sprintf("; it did not recur in new processes, and may need the %d earlier probes of its process, lastly %v",
 		len(earlier), earlier[max(0, len(earlier)-named):])
 }
-
-// isLiveness reports whether the symptom s of r says that something which should happen did not.
-func isLiveness(r *executor.Result, s verdict.Symptom) bool {
-	return slices.ContainsFunc(r.Verdict.Properties, func(p verdict.Property) bool {
-		return p.Name == s.Property && p.Class == verdict.Liveness
-	})
-}

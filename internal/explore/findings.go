@@ -79,8 +79,7 @@ func (e *engine) groupFailures(exact []string, covered []*failure) (groups []*gr
 // and the others follow by grade. Within a grade, unconfirmed findings come before accepted ones,
 // bugs before missing declarations, and overlaps before other symptoms.
 func (e *engine) gravity(g *group) []int {
-	fails := e.grave(g.symptom) && g.confirmed && !g.accepted
-	return []int{rank(!fails), int(g.symptom.Grade), rank(g.accepted), rank(!g.isBug()), rank(!showsOverlap(g.symptom))}
+	return []int{rank(!e.fails(g)), int(g.symptom.Grade), rank(g.accepted), rank(!g.isBug()), rank(!showsOverlap(g.symptom))}
 }
 
 // attachSideEffects merges each bug into a graver bug that it accompanies, such as a failed call
@@ -123,7 +122,7 @@ func (g *group) accompanies(graver *group) bool {
 	switch {
 	case g.symptom.Kind == verdict.ShortLease:
 		return graver.symptom.Kind == verdict.TwoHolders && !graver.blamed.HasFault()
-	case showsOverlap(graver.symptom) && !isLiveness(g.run(), g.symptom):
+	case showsOverlap(graver.symptom) && !workload.IsLiveness(g.run(), g.symptom):
 		return beside || g.cause().Request == graver.key.request && graver.cause().Request != ""
 	}
 	return beside && !slices.ContainsFunc(g.members, func(f *failure) bool {

@@ -29,11 +29,5 @@ func rank(b bool) int {
 
 // least returns the first element of all whose key is the least.
 func least[T any](all []T, key func(T) []int) T {
-	best, bestKey := all[0], key(all[0])
-	for _, x := range all[1:] {
-		if k := key(x); slices.Compare(k, bestKey) < 0 {
-			best, bestKey = x, k
-		}
-	}
-	return best
+	return slices.MinFunc(all, func(a, b T) int { return slices.Compare(key(a), key(b)) })
 }

@@ -89,10 +89,9 @@ func (t *retelling) shownIn(r report) *verdict.Symptom {
 
 // retellingOf returns the retelling of g, which it begins if necessary.
 func (e *engine) retellingOf(g *group) *retelling {
-	if t := e.retellings[g.failure]; t != nil {
-		return t
+	if e.retellings[g.failure] == nil {
+		e.retellings[g.failure] = newRetelling(g.run(), g.symptom)
 	}
-	e.retellings[g.failure] = newRetelling(g.run(), g.symptom)
 	return e.retellings[g.failure]
 }
 

@@ -254,25 +254,14 @@ func (e *engine) unknown(x *entry, partial *executor.Result, err error) *executo
 		Scenario: e.scenarioOf(e.withProfile(x.probe)),
 		Outcome:  &executor.Outcome{Status: executor.ProbeUnknown, Reason: err.Error()},
 	}
-	if harm, ok := harmIn(partial); ok {
-		r.Outcome.Reason = harm + " in a run that ended in an error: " + err.Error()
+	if partial == nil {
+		return r
+	}
+	if i := slices.IndexFunc(partial.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Violates() && workload.Harms(s) }); i >= 0 {
+		r.Outcome.Reason = inWords(partial.Verdict.Symptoms[i].Kind) + " in a run that ended in an error: " + err.Error()
 		x.suspect = r
 	}
 	return r
-}
-
-// harmIn returns the kind of a harmful violation in r (see workload.Harms), in words such as "two
-// holders". ok is false if r has none, or is nil.
-func harmIn(r *executor.Result) (harm string, ok bool) {
-	if r == nil {
-		return "", false
-	}
-	for _, s := range r.Verdict.Symptoms {
-		if s.Violates() && workload.Harms(s) {
-			return inWords(s.Kind), true
-		}
-	}
-	return "", false
 }
 
 // errFailFast ends a run with Config.FailFast.
@@ -303,7 +292,7 @@ func (e *engine) review() error {
 // hurrySimpler moves the probes to which the confirmed violation g may shrink to the front of the
 // queue, with the simplest first.
 func (e *engine) hurrySimpler(g *group) {
-	if !e.grave(g.symptom) || !g.confirmed || g.accepted || e.hurried[g.failure] {
+	if !e.fails(g) || e.hurried[g.failure] {
 		return
 	}
 	e.hurried[g.failure] = true
@@ -347,7 +336,7 @@ func (e *engine) examine(f *failure) {
 // Without a baseline, a smaller finding is only easier to read. That is not worth the wait if a Remote
 // plays few probes at a time, as with fast-forwarding.
 func (e *engine) isSettled(g *group) bool {
-	if !e.grave(g.symptom) || g.accepted || !g.confirmed || e.awaitsBareID(g) {
+	if !e.fails(g) || e.awaitsBareID(g) {
 		return false
 	}
 	if !e.started && (e.exhaustive() || !e.hasID(g)) || g.next != g.failure && g.next.entry.job != nil {

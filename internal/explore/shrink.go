@@ -161,7 +161,7 @@ func (e *engine) failingPart(f *failure) *failure {
 // failingCalls returns the simplest failure that needs no fault and no unusual call that f lacks, or nil. Its run must
 // show all that the run of f does, and it must be as reliable, or else the rest of the probe of f matters.
 func (e *engine) failingCalls(f *failure) *failure {
-	if f.origin.Request == workload.ClockReading && !isLiveness(f.run(), f.symptom) && f.cause().Title("") == "" {
+	if f.origin.Request == workload.ClockReading && !workload.IsLiveness(f.run(), f.symptom) && f.cause().Title("") == "" {
 		return nil // only the requests could show that the clock plays no part
 	}
 	lacks := func(feature string) bool { return !slices.Contains(f.entry.calls.Features(), feature) }
@@ -229,7 +229,10 @@ func (f *failure) dropsTo(to *group) bool {
 	case !sameSymptom(f.symptom, to.symptom):
 		return false
 	case f.mechanism == to.mechanism:
-		perProbe := f.isBug() && namerOf(f.run()).IDPerProbe()
+		// The calls of an application are not seen, so two of its bugs may have the same mechanism. Each probe then
+		// gives an ID of its own, so that a baseline which accepts one bug does not hide the other.
+		kind := cmp.Or(f.run().Params.Kind, f.run().Scenario.Kind)
+		perProbe := f.isBug() && (kind == history.KindLeader || kind == history.KindTasks)
 		return !perProbe || f.blamed.Name() == to.blamed.Name()
 	case !f.isBug() || f.mechanism.Call == workload.LockCall:
 		// The name of such a failure does not depend on its probe, so another name is another problem.

@@ -16,6 +16,9 @@ import (
 // grave reports whether a finding with the symptom s is reported as a violation.
 func (c Config) grave(s verdict.Symptom) bool { return c.Strict || s.Violates() }
 
+// fails reports whether the finding g fails the run.
+func (c Config) fails(g *group) bool { return c.grave(g.symptom) && g.confirmed && !g.accepted }
+
 // checkStrictly checks the runs of s again with history.Params.Strict, and makes their replays strict too.
 func (s *Summary) checkStrictly() {
 	// A run that shows a limitation may have left something else undecided, which its new status would hide.

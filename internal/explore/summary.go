@@ -64,22 +64,9 @@ type Summary struct {
 	Wall time.Duration
 }
 
-// The grades of findings, from the gravest on. Package verdict defines them.
-const (
-	Violation  = verdict.GradeViolation
-	Warning    = verdict.GradeWarning
-	Limitation = verdict.GradeLimitation
-)
-
 // Count returns the number of probes with the given status.
 func (s *Summary) Count(status executor.ProbeStatus) int {
-	n := 0
-	for _, r := range s.Probes {
-		if r.Outcome.Status == status {
-			n++
-		}
-	}
-	return n
+	return len(filter(s.Probes, func(r *executor.Result) bool { return r.Outcome.Status == status }))
 }
 
 // Verdict returns Violation if a finding fails. Otherwise it returns OK, or Unknown with the reason

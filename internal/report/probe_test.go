@@ -179,7 +179,7 @@ func probeSummary() *explore.Summary {
 	missed := newProbeScript(script.StepAcquire, 2, "lose-reply", executor.ProbeNotReached)
 	missed.Outcome.Reason = "c0 did not send that request"
 	found := func(id, title string, r *executor.Result) finding.Finding {
-		grade := map[executor.ProbeStatus]verdict.Grade{executor.ProbeWarning: explore.Warning, executor.ProbeLimitation: explore.Limitation}[r.Outcome.Status]
+		grade := map[executor.ProbeStatus]verdict.Grade{executor.ProbeWarning: verdict.GradeWarning, executor.ProbeLimitation: verdict.GradeLimitation}[r.Outcome.Status]
 		return finding.Finding{ID: id, Title: title, Grade: grade, Run: r, Probes: []*executor.Result{r}, Symptom: r.Verdict.Symptoms[0], Shown: 3, Runs: 3}
 	}
 	s := &explore.Summary{

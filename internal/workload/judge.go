@@ -70,6 +70,12 @@ func Harms(s verdict.Symptom) bool {
 	return slices.Contains(harms, s.Kind)
 }
 
+// IsLiveness reports whether the symptom s of the checked run r says that something did not happen in time.
+func IsLiveness(r *executor.Result, s verdict.Symptom) bool {
+	p, _ := r.Verdict.Property(s.Property)
+	return p.Class == verdict.Liveness
+}
+
 // Accuses reports whether the checked run r shows a possible violation: either a violation, or harm
 // (see [Harms]) that the checker could not decide. Such a run is reported, even if it was
 // played only to measure the subject.

@@ -85,13 +85,6 @@ type Namer interface {
 	Title(r *executor.Result, s verdict.Symptom) string
 	// Trace returns the origin of the symptom s of the run r, which decides the finding that it belongs to.
 	Trace(r *executor.Result, s verdict.Symptom) Origin
-	// IDPerProbe reports whether a bug gets an ID for each probe that shows it, so that an exact line of a
-	// baseline lists them all. Otherwise the ID of the simplest probe stands for all probes that show the
-	// same mechanism. The report has the same findings either way.
-	//
-	// It should be true if Lockproof cannot see the subject's calls, as in an application. Two bugs may
-	// then have the same mechanism, and a baseline that accepts one must not hide the other.
-	IDPerProbe() bool
 }
 
 // Defaults implements the methods of a Workload for which there is a reasonable default. It is
@@ -135,9 +128,6 @@ func (Defaults) Trace(r *executor.Result, s verdict.Symptom) Origin {
 	p := *r.Scenario.Probe
 	return Origin{Request: ByFault(p, s).Call, Parts: WithoutAdditions(p)}
 }
-
-// IDPerProbe returns false.
-func (Defaults) IDPerProbe() bool { return false }
 
 // A PlayFunc plays the probe s.Probe of a subject, and returns the result, as Player.Play does. The
 // list of backends includes the one that s names, unless s runs in the simulator.

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func probeOn(t *testing.T, subject subjects.Subject, backend string, only ...string) *explore.Summary {
@@ -36,7 +37,7 @@ func TestProbeReferenceHasNoViolation(t *testing.T) {
 			s := probeOn(t, reference.Subject(), backend, "acquire/1/delay-request/cuts-in", "wait/1/delay-request/cuts-in", "release/1/delay-request/cuts-in", "release/1/delay-request",
 				"release/1/lose-reply", "release/1/reset-reply", "hold/0/partition", "hold/0/crash", "hold/0/store-restart")
 			for _, f := range s.Findings {
-				if f.Grade != explore.Limitation {
+				if f.Grade != verdict.GradeLimitation {
 					t.Errorf("%s in %s: %s", f.ID, f.Probes[0].Scenario.Probe.Name(), f.Symptom.Detail)
 				}
 			}
@@ -54,7 +55,7 @@ func TestProbeFindsGetPutRaceOnNATS(t *testing.T) {
 	}
 	s := probeOn(t, subject, "nats", "acquire/2/delay-request/cuts-in", "acquire/2/delay-request")
 	if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool {
-		return f.Kind == "acquire/late/two-holders" && f.Grade == explore.Violation
+		return f.Kind == "acquire/late/two-holders" && f.Grade == verdict.GradeViolation
 	}) {
 		t.Errorf("findings: %+v", s.Findings)
 	}

@@ -64,7 +64,7 @@ func (x *scene) fitted(remedy string) string {
 // undeclared relies on the checker, which has checked the run again with the declaration.
 func undeclared(x *scene) Cause {
 	if x.run.Params.HasReplicas() {
-		return sayIf(x.Declare.Lease != "" && (x.Declare.Lease != history.Renewed || x.renews()), "This is no violation with --lease %s.", x.Declare.Lease)
+		return sayIf(x.Declare.Lease != "", "This is no violation with --lease %s.", x.Declare.Lease)
 	}
 	var inAdapter, inGo []string
 	if x.Declare.Lease != "" {
@@ -73,17 +73,9 @@ func undeclared(x *scene) Cause {
 	if x.Declare.SharedByThreads {
 		inAdapter, inGo = append(inAdapter, "shared_by_threads to true"), append(inGo, "SharedByThreads")
 	}
-	return sayIf(inGo != nil && (x.Declare.Lease != history.Renewed || x.renews()),
+	return sayIf(inGo != nil && (x.Declare.Lease != history.Renewed || x.profile.Renewed),
 		"This is no violation if the adapter sets %s (in locktest, the subject's %s).",
 		strings.Join(inAdapter, " and "), strings.Join(inGo, " and "))
-}
-
-// renews reports whether a holder was seen to renew its lease.
-func (x *scene) renews() bool {
-	if x.run.Params.HasReplicas() {
-		return x.profile.RenewEvery > 0 && x.run.Params.Contract.Lease != history.Fixed
-	}
-	return x.profile.Renewed
 }
 
 func serverClockJumped(x *scene) Cause {

@@ -14,11 +14,6 @@ var ofJobs = []piece{
 	{ranTwice, waitedAndRepeated, "Read what is left to do after getting the lock, and not before."},
 }
 
-// finishedBefore returns the run of the symptom's task that another replica had finished.
-func (x *scene) finishedBefore() (span, bool) {
-	return last(x.attempts(), func(r span) bool { return r.Client != x.Client && r.result == history.OK })
-}
-
 func recordedLate(x *scene) Cause {
 	f, ok := last(x.faults, func(f span) bool { return f.is(fault.DelayRequest) && f.has(x.At) && f.Client != x.Client })
 	return sayIf(ok && x.Size == 0 && x.did(f.Client, history.OpTask, 0, f.from),
@@ -35,7 +30,7 @@ func repeatedOnError(x *scene) Cause {
 }
 
 func waitedAndRepeated(x *scene) Cause {
-	before, ok := x.finishedBefore()
+	before, ok := last(x.attempts(), func(r span) bool { return r.Client != x.Client && r.result == history.OK })
 	start, _ := last(x.events, func(e history.Event) bool { return e.Op == history.OpStart && e.Client == x.Client })
 	return sayIf(ok && x.Size == 0 && len(x.faults) == 0 && x.did(x.Client, history.OpRequest, start.Time(), before.to),
 		"c%d sent requests before c%d had finished, and then did the task again.", x.Client, before.Client)

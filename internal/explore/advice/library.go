@@ -216,7 +216,7 @@ func grantedOnError(x *scene) Cause {
 func noRetry(x *scene) Cause {
 	h, _, ok := x.holders()
 	f, hit := x.faultIn(h)
-	if !ok || !hit || !x.renews() || !fails(f) {
+	if !ok || !hit || !x.profile.Renewed || !fails(f) {
 		return Cause{}
 	}
 	if h.result == history.Info && h.to-f.from < x.ttl/10 {
@@ -235,7 +235,7 @@ func holdsWhileCutOff(x *scene) Cause {
 		return f.hits(h.Client) && f.cutsOff(h.Client) && !f.Fault.Effect.Info().OnMessage()
 	})
 	_, running := x.lastWrite(h)
-	return sayIf(ok && hit && !(running && x.Kind == verdict.TwoHolders) && x.renews() && h.has(f.from) && min(f.to, h.to)-f.from > x.ttl/2 && x.rivalGranted(h, f),
+	return sayIf(ok && hit && !(running && x.Kind == verdict.TwoHolders) && x.profile.Renewed && h.has(f.from) && min(f.to, h.to)-f.from > x.ttl/2 && x.rivalGranted(h, f),
 		"c%d still relied on its lease after it had been cut off for long enough to lose it.", h.Client).
 		because("the holder relies on its lease while the server is silent")
 }
@@ -270,7 +270,7 @@ func renewsAfterFailedRelease(x *scene) Cause {
 		_, hit := x.faultIn(c)
 		return c.Op == history.OpRelease && hit && c.result != history.OK && c.to < x.At
 	})
-	return sayIf(ok && x.renews() && x.did(c.Client, history.OpRequest, c.to+x.ttl, x.At) && !x.did(c.Client, history.OpAcquire, c.to, x.At),
+	return sayIf(ok && x.profile.Renewed && x.did(c.Client, history.OpRequest, c.to+x.ttl, x.At) && !x.did(c.Client, history.OpAcquire, c.to, x.At),
 		"c%d's release failed, and it went on sending requests.", c.Client).
 		titled(script.Releasing, "A release that fails does not stop the renewals")
 }

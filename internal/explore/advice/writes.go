@@ -245,7 +245,7 @@ func overtakesRelease(x *scene) Cause {
 	c, _ := last(x.calls, func(c span) bool { return c.Op == history.OpRelease && c.Grant == h.Grant })
 	q, ok := last(x.run.Requests, func(q wire.Request) bool { return q.Client == c.Client && q.Class == fault.Writes && c.has(q.Sent) })
 	own := x.writes(c.Client, c.from, q.Delivered)
-	renewed := len(own) > 0 && own[len(own)-1].Deletes == nil && x.renews()
+	renewed := len(own) > 0 && own[len(own)-1].Deletes == nil && x.profile.Renewed
 	concerned := x.Kind != verdict.CallFails || x.Client == c.Client && c.has(x.At)
 	return sayIf(ok && q.Outcome() == wire.Refused && renewed && concerned, "A write of c%d took effect during its release.", c.Client).
 		titled(script.Releasing, "A renewal overtakes the release, whose write is then refused")

@@ -84,7 +84,4 @@ func (d *Draft) Shown(r *executor.Result) (s verdict.Symptom, ok bool) {
 }
 
 // isLiveness reports whether the symptom is that something did not happen in time.
-func (d *Draft) isLiveness() bool {
-	p, _ := d.run.Verdict.Property(d.symptom.Property)
-	return p.Class == verdict.Liveness
-}
+func (d *Draft) isLiveness() bool { return workload.IsLiveness(d.run, d.symptom) }

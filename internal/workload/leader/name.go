@@ -146,9 +146,6 @@ func takesOverEarly(r *executor.Result, s verdict.Symptom) bool {
 	return s.Kind == verdict.Overwrite && standby && takes && p.Fault.Impact() != fault.Skews
 }
 
-// IDPerProbe returns true, because the calls of an application are not seen.
-func (Workload) IDPerProbe() bool { return true }
-
 // Title returns the title of a finding, which is represented by the symptom s of the run r.
 func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	p := *r.Scenario.Probe

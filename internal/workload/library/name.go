@@ -60,9 +60,6 @@ func (w Workload) Trace(r *executor.Result, s verdict.Symptom) workload.Origin {
 	return o
 }
 
-// IDPerProbe returns false, because the ID of a library's bug names the requests of the blamed call.
-func (Workload) IDPerProbe() bool { return false }
-
 // lockMechanism returns the mechanism of a symptom for which workload.ByContract has none. By
 // default, it blames the call in which the fault began, and the kind of that fault. Some bugs show
 // in many different probes, and would get many names that way. The cases of the switch give each

@@ -23,7 +23,7 @@ import (
 )
 
 // Workload is the workload.Workload for a lock library. Its method Explore is in plan.go, Name and
-// Trace are in name.go, and Describe is in name_title.go.
+// Trace are in name.go, and Title is in name_title.go.
 type Workload struct{ workload.Defaults }
 
 // Kind returns the kind of a library's runs.

@@ -185,9 +185,6 @@ func harmsUnbegunTask(h history.Events, s verdict.Symptom) bool {
 	})
 }
 
-// IDPerProbe returns true, because the calls of an application are not seen.
-func (Workload) IDPerProbe() bool { return true }
-
 // taskMoments maps each step to the words for it in the title of a finding.
 var taskMoments = map[string]string{
 	Idle:    " between tasks",
