@@ -173,9 +173,12 @@ func mayMeetBrokenConnection(p *timeline.Pass, k *index.Call) bool {
 	answered := k.Result.Phase != history.Info || timeline.ReadError(k.Result.Detail) == timeline.ServerError
 	type key struct{ client int }
 	return !answered && k.To > timeline.Remember(p.Facts, key{k.Client}, func() time.Duration {
-		return timeline.FirstFault(p.FaultsHitting(k.Client), func(f timeline.Fault) bool {
-			return f.Impact() == fault.Cuts || f.Target == fault.Store
-		})
+		for _, f := range p.FaultsHitting(k.Client) {
+			if f.Impact() == fault.Cuts || f.OfServer() {
+				return f.From
+			}
+		}
+		return index.Never
 	})
 }
 

@@ -168,14 +168,8 @@ func possibleHolders(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, un
 // example, c0 claims a task, is paused for a minute, and then begins the task. As far as c0 can tell,
 // it claimed the task a moment before it began.
 func earlier(p *timeline.Pass, process *worklog.Process, at, d time.Duration) time.Duration {
-	from := at - d
 	ended := func(f timeline.Fault) bool { return f.To <= at+limits.StepSlack }
-	for _, gap := range slices.Backward(gaps(p, process, ended)) {
-		if gap.From < at && from < gap.To {
-			from -= min(gap.To, at) - gap.From
-		}
-	}
-	return max(from, process.From)
+	return max(timeline.Before(gaps(p, process, ended), at, d), process.From)
 }
 
 // later is like earlier, but returns the time that lies the duration d after the time "at". For
@@ -211,11 +205,7 @@ func recordedStalls(p *timeline.Pass) []index.Span {
 	if len(p.Stalls) == 0 {
 		return nil
 	}
-	var all []index.Span
-	for _, s := range p.Timeline.Stalls {
-		all = append(all, index.Span(s))
-	}
-	return timeline.Union(all)
+	return p.RecordedStalls()
 }
 
 // assumptions returns a clause for the message about the task t. The clause says what the checker

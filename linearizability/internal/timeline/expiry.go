@@ -56,7 +56,7 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 		// The lease counts from its last renewal. A program reports its renewals itself, so a stall
 		// just before the report may have delayed the recorded time. "delay" is the length of such
 		// stalls. One that ended before the acquire began cannot have delayed it.
-		delay := k.From - limits.WorkSlack - before(p.withoutStallsBefore(h.Acquire.From).recorded, k.From, limits.WorkSlack)
+		delay := k.From - limits.WorkSlack - Before(p.withoutStallsBefore(h.Acquire.From).recorded, k.From, limits.WorkSlack)
 		return max(h.Acquire.From, k.From-delay)
 	}
 	lastRequest := func(at time.Duration) time.Duration { return p.LastRequest(h.Client, at).Time() }
@@ -68,7 +68,7 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 	// the lock a minute later without sending another request. Its lease is not a minute old.
 	// Stalls do not count toward the limit, because the reply may have waited for a stall to end.
 	if len(p.requests) > 0 {
-		start = max(before(host.Stalls, start, limits.OldestGrantRequest(p.Lease)), lastRequest(start))
+		start = max(Before(host.Stalls, start, limits.OldestGrantRequest(p.Lease)), lastRequest(start))
 	}
 	// Go backward, because one fault may hold up the acquire until the next one begins.
 	for _, f := range slices.Backward(p.faultsAtAcquire(h)) {
@@ -105,7 +105,7 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 			stopped = append(stopped, f.Span)
 		}
 	}
-	return max(h.Acquire.From, before(host.recorded, start, slack), before(Union(stopped), leaseFrom(h), slack))
+	return max(h.Acquire.From, Before(host.recorded, start, slack), Before(Union(stopped), leaseFrom(h), slack))
 }
 
 // faultsAtAcquire returns the faults that may have held up the acquire of h. Those of other clients are included
@@ -168,7 +168,7 @@ func (p *Pass) stallsOfReply(h *index.Hold) *Pass {
 			released = max(released, k.From)
 		}
 	}
-	return p.withoutStallsBefore(before(p.Stalls, released, p.RequestTimeout))
+	return p.withoutStallsBefore(Before(p.Stalls, released, p.RequestTimeout))
 }
 
 // lastRenewal returns the renewal from which the lease of h counts, or nil. That is the last

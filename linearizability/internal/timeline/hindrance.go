@@ -56,11 +56,7 @@ func (t *Timeline) readHindrances() {
 	}
 	hindrances := slices.Concat(t.obstacles, t.Outages)
 	// Stalls count if they add up to enough to make a request time out, or to cost a lease.
-	var stalls []index.Span
-	for _, s := range t.Stalls {
-		stalls = append(stalls, index.Span(s))
-	}
-	stalls = Union(stalls)
+	stalls := t.RecordedStalls()
 	for _, i := range slices.Concat(addingUp(stalls, headroom, t.RequestTimeout), addingUp(stalls, limits.LongStall(t.TTL), t.TTL)) {
 		hindrances = append(hindrances, history.Interval{Client: history.AllClients, From: i.From, To: i.To})
 	}

@@ -128,11 +128,3 @@ func (t *Timeline) FaultsHitting(client int) []Fault {
 	})
 	return all
 }
-
-// FirstFault returns when the first of the faults began that matches, or Never.
-func FirstFault(faults []Fault, matches func(Fault) bool) time.Duration {
-	if i := slices.IndexFunc(faults, matches); i >= 0 {
-		return faults[i].From
-	}
-	return index.Never
-}

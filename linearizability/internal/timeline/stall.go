@@ -78,15 +78,15 @@ func (t *Timeline) ExposedFrom(h *index.Hold) time.Duration {
 //   - more than limits.FirstUnit before h began, because the replica has since had to take or check
 //     its lease.
 func (p *Pass) StallsAtWork(h *index.Hold) []index.Span {
-	checked := max(h.Acquire.From, p.firstPossibleLease(h.Client, h.From), before(p.recorded, h.From, limits.FirstUnit(p.Profile.Work)))
+	checked := max(h.Acquire.From, p.firstPossibleLease(h.Client, h.From), Before(p.recorded, h.From, limits.FirstUnit(p.Profile.Work)))
 	all := p.Since(p.FirstKnownLease(h.Client, h.From)).withoutStallsBefore(checked).LongStalls()
 	return slices.DeleteFunc(all, func(s index.Span) bool { return !s.Overlaps(checked, h.To) })
 }
 
-// before returns the time that lies the duration d before the time "at", not counting the given
+// Before returns the time that lies the duration d before the time "at", not counting the given
 // stalls. For example, 2s before 10s is 5s if there was a stall from 6s to 9s. The stalls must be
 // disjoint and in order.
-func before(stalls []index.Span, at, d time.Duration) time.Duration {
+func Before(stalls []index.Span, at, d time.Duration) time.Duration {
 	from := at - d
 	for _, s := range slices.Backward(stalls) {
 		if s.From < at && s.To > from {
@@ -115,9 +115,9 @@ func (p *Pass) MayExpireInStall(renewed, length, at time.Duration) bool {
 // limits.WorkSlack, plus any time in which the host stalled meanwhile.
 func (p *Pass) WorkBegan(h *index.Hold, recorded time.Duration) time.Duration {
 	if !slices.ContainsFunc(p.supposed, func(s index.Span) bool { return s.Overlaps(recorded, recorded) }) {
-		return before(p.recorded, recorded, limits.WorkSlack)
+		return Before(p.recorded, recorded, limits.WorkSlack)
 	}
-	began := before(p.recorded, recorded, limits.WorkSlack+limits.UnrecordedReadDelay)
+	began := Before(p.recorded, recorded, limits.WorkSlack+limits.UnrecordedReadDelay)
 	// A supposed stall covers the unit, and may have stopped only this replica. Such a stall shows as
 	// a gap in the replica's work. The unit after the gap may then have begun at its usual time, one
 	// interval after the previous unit. This does not apply to a gap that is long enough to cost a

@@ -364,14 +364,18 @@ func (t *Timeline) Strictly(ctx context.Context) *Pass {
 // HasStalls reports whether the history records a stall. If not, Tolerantly allows for no more than Strictly.
 func (t *Timeline) HasStalls() bool { return len(t.Stalls)+len(t.serverStalls)+len(t.slowReplies) > 0 }
 
+// RecordedStalls returns the recorded stalls of the host, disjoint and in order.
+func (t *Timeline) RecordedStalls() (all []index.Span) {
+	for _, s := range t.Stalls {
+		all = append(all, index.Span(s))
+	}
+	return Union(all)
+}
+
 // Tolerantly is like Strictly, but the pass allows for the recorded stalls of the host and the
 // server. The given spans are supposed stalls of the host, for which the pass allows too.
 func (t *Timeline) Tolerantly(ctx context.Context, supposed ...index.Span) *Pass {
-	var recorded []index.Span
-	for _, s := range t.Stalls {
-		recorded = append(recorded, index.Span(s))
-	}
-	p := t.Strictly(ctx).withStalls(Union(recorded), supposed)
+	p := t.Strictly(ctx).withStalls(t.RecordedStalls(), supposed)
 	p.ServerStalls = t.serverStalls
 	p.SlowReplies = t.slowReplies
 	return p
