@@ -78,7 +78,7 @@ func CheckSetup(
 	case r.Coverage.Grants == 0 || noReleaseSucceeds(r.History):
 		// The lock was never granted, or never released successfully. Test whether it works without
 		// faults. A control run begins with a warm-up, and c.run returns a set-up error if that fails.
-		if _, err := c.run(ctx, s.TTL, 0, 0); err != nil {
+		if _, err := c.run(ctx, s.TTL, 0); err != nil {
 			return err
 		}
 	}
@@ -145,43 +145,32 @@ type controlRunner struct {
 // all, the lock is to blame, and fixedLease returns nil.
 func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) error {
 	ttl := c.scenario.TTL
-	first, err := c.run(ctx, ttl, 0, maxFixedLease)
-	if err != nil || first.takeover <= bound {
+	first, err := c.run(ctx, ttl, maxFixedLease)
+	if err != nil || first <= bound {
 		return err
 	}
 	// If the library ignores the ttl, the second takeover needs as long as the first. If it uses the
 	// ttl, the second takeover needs twice as long. So wait one and a half times as long. A library
-	// that uses the ttl then shows no takeover. second.takeover is 0 in that case, which is within
-	// the bound, so the result is nil.
-	second, err := c.run(ctx, 2*ttl, 0, first.takeover*3/2)
-	if err != nil || second.takeover <= bound {
+	// that uses the ttl then shows no takeover. The second result is 0 in that case, which is within
+	// the bound, so fixedLease returns nil.
+	second, err := c.run(ctx, 2*ttl, first*3/2)
+	if err != nil || second <= bound {
 		return err
 	}
 	return fmt.Errorf("%w: the lease does not follow the ttl: "+
 		"a crashed holder is replaced after %s with a ttl of %s, and after %s with %s; "+
 		"pass the ttl to the library, or set it to the library's lease",
-		executor.ErrSetup, first.takeover.Round(time.Millisecond), ttl, second.takeover.Round(time.Millisecond), 2*ttl)
+		executor.ErrSetup, first.Round(time.Millisecond), ttl, second.Round(time.Millisecond), 2*ttl)
 }
 
-// A control is the result of a control run.
-type control struct {
-	// held means that, until c0 crashed, c0 considered its lease valid and c1 was not granted the
-	// lock.
-	held bool
-	// renewed means that the subject reported at least one renewal.
-	renewed bool
-	// takeover is the time from the crash of c0 to the grant of c1, or 0 if c1 did not take over.
-	takeover time.Duration
-}
-
-// run makes a control run with the given ttl. After a warm-up, c0 holds a lock for the duration
-// "hold", while c1 waits for the lock. Then c0 crashes, and c1 goes on waiting for at most the
-// duration "wait".
+// run makes a control run with the given ttl. After a warm-up, c0 takes a lock, and c1 asks for
+// it. Then c0 crashes, and c1 goes on waiting for at most the duration "wait". The result is the time
+// from the crash to the grant of c1, or 0 if c1 did not take over.
 //
 // The only errors that are returned wrap executor.ErrSetup. If the control run fails in another
-// way, the results are the zero control and a nil error, so that the verdict of the original run
+// way, the results are 0 and a nil error, so that the verdict of the original run
 // stands.
-func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, hold, wait time.Duration) (found control, err error) {
+func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, wait time.Duration) (takeover time.Duration, err error) {
 	s := c.scenario
 	s.Clients = 2
 	s.Locks = 1
@@ -197,22 +186,18 @@ func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, hold, wai
 			return err
 		}
 		name := d.NewLock()
-		holder := d.Acquire(0, name)
-		holder.Wait(limits.StartupTime)
+		d.Acquire(0, name).Wait(limits.StartupTime)
 		waiter := d.Acquire(1, name)
-		stolen := waiter.Wait(hold)
-		found.held = !stolen && holder.Check(limits.StartupTime)
 		_, err := d.Inject(fault.Fault{Effect: fault.Crash}, nil) // the default target is c0
-		if crashed := d.Now(); !stolen && waiter.Wait(wait) {
-			found.takeover = d.Now() - crashed
+		if crashed := d.Now(); waiter.Wait(wait) {
+			takeover = d.Now() - crashed
 		}
-		found.renewed = slices.ContainsFunc(d.Record(0, []string{name}, false).History, func(e history.Event) bool { return e.Op == history.OpRenew })
 		return err
 	}
 	lab := executor.Lab{Backends: c.stores}
 	err = errors.Join(lab.Run(ctx, executor.RunSpec{Subject: c.subject, Scenario: s, Cold: true, Play: play}), lab.Close())
 	if err != nil && !errors.Is(err, executor.ErrSetup) {
-		return control{}, nil
+		return 0, nil
 	}
-	return found, err
+	return takeover, err
 }
