@@ -117,6 +117,11 @@ func TestRepeatedJob(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+	r := &executor.Result{History: history.Events{finished[0], hit(9*ms, 1, fault.Terminate, history.Invoke), task(20*ms, 0, history.Invoke), finished[3]}}
+	r.Params = history.Params{Kind: history.KindTasks, Profile: &history.Profile{Work: history.Work{Tasks: history.TaskProfile{Total: 1}}}}
+	if got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "job", At: 20 * ms, Size: 480 * ms}).Advice; !strings.Contains(got, "Keep the lock") {
+		t.Errorf("an overlap at shutdown: got %q", got)
+	}
 }
 
 // A release that checks the holder's ID still ends the wrong lease if both leases have that ID.

@@ -9,9 +9,16 @@ import (
 var ofJobs = []piece{
 	{ranTwice, outlasts, "Renew the lease until the task ends, or end the task before the lease does."},
 	{ranTwice, deliveryAllows, "Your tasks must be able to cope with it."},
+	{ranTwice, freedAtShutdown, "Keep the lock until the work has ended, or end the work before releasing the lock."},
 	{ranTwice, recordedLate, "Record a task as done before releasing the lock."},
 	{ranTwice, repeatedOnError, "An error does not mean that the lock is free, or that a task is still to be done. Ask again, or exit."},
 	{ranTwice, waitedAndRepeated, "Read what is left to do after getting the lock, and not before."},
+}
+
+func freedAtShutdown(x *scene) Cause {
+	f, ok := last(x.faults, func(f span) bool { return f.is(fault.Terminate) && f.Client != x.Client })
+	return sayIf(ok && x.Size > 0, "c%d got the lock while c%d was shutting down, and still working.", x.Client, f.Client).
+		because("the lock is free before the work has ended")
 }
 
 func recordedLate(x *scene) Cause {

@@ -376,6 +376,24 @@ func TestStoryFollowsTheQueuesOwnIDOfATask(t *testing.T) {
 	}
 }
 
+func TestStoryOfATaskHasTheReactionToAFault(t *testing.T) {
+	r := newProbe()
+	r.event(0, history.OpTask, history.Invoke).Task = "job7"
+	r.cite()
+	r.now += time.Second
+	r.inject(0, fault.Terminate)
+	r.request(0, "REVOKE", "1")
+	r.request(2, "BEAT", "1")
+	r.now += time.Second
+	r.request(0, "BEAT", "1")
+	r.now += time.Second
+	r.event(1, history.OpTask, history.Invoke).Task = "job7"
+	r.cite()
+	if text := r.taskStory(2); !strings.Contains(text, "c0 REVOKE") || strings.Contains(text, "BEAT") {
+		t.Errorf("want the release, and no heartbeat, in\n%s", text)
+	}
+}
+
 func TestStoryHasTheRequestThatTookATaskWhichNeverBegan(t *testing.T) {
 	r := newProbe()
 	pop := r.request(1, "BRPOP jobs", "an encoded task")

@@ -19,7 +19,8 @@ import (
 const near = 2 * limits.WorkSlack
 
 // followTask limits the excerpt to the task of a finding, or else to the replica that has stopped. It keeps the
-// requests that name the task, that a fault has hit, that have failed, or that are next to an event of the task.
+// requests that name the task, that a fault has hit, that have failed, or that are next to an event of the
+// task or to a fault.
 func (x *excerpt) followTask(f finding.Finding) {
 	first, _ := f.Interval()
 	id := f.Symptom.Task
@@ -42,7 +43,14 @@ func (x *excerpt) followTask(f finding.Finding) {
 		case id == "":
 			return q.Client != f.Symptom.Client
 		}
-		return q.Fault == "" && !(x.failed(&q) && x.hasClient(q.Client)) && !x.namesTask(&q) && !x.isNextToTask(&q)
+		return q.Fault == "" && !(x.failed(&q) && x.hasClient(q.Client)) && !x.namesTask(&q) && !x.isNextToTask(&q) && !x.followsFault(&q)
+	})
+}
+
+// followsFault reports whether q was sent just after a fault had hit its client, as a release at shutdown is.
+func (x *excerpt) followsFault(q *wire.Request) bool {
+	return slices.ContainsFunc(x.spans, func(s *Span) bool {
+		return s.First.Op == history.OpFault && s.Client == q.Client && s.From <= q.Sent && q.Sent < s.From+near
 	})
 }
 

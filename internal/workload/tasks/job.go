@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history/worklog"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/limits"
@@ -61,6 +62,18 @@ func (g *group) completeJob(r *executor.Result) {
 		}
 	}
 	r.AddEvents(events)
+}
+
+// lackedRival reports whether the victim finished its task after SIGTERM before any other replica had sent a request.
+// Nobody could then have got a lock that the victim released too soon.
+func lackedRival(r *executor.Result) bool {
+	run, _ := Redelivery(r)
+	if run == nil || run.To == history.Forever || r.Scenario.Probe.Fault.Effect != fault.Terminate || len(r.Requests) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
+		return q.Client != run.Process.Client && 0 < q.Delivered && q.Delivered < run.To
+	})
 }
 
 // awaitWork waits until r is at work, or has exited, or the fault has fired. A task that begins in a transaction is

@@ -5,10 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/sim"
 )
 
 // inSeconds returns a history of three replicas, whose times are written in seconds.
@@ -40,6 +45,18 @@ func TestMeasuredFailoverIsAllowed(t *testing.T) {
 		v := linearizability.Check(t.Context(), p, inSeconds("task! c1 39-40 Task=a;"+kill))
 		if slices.ContainsFunc(v.Symptoms, func(s verdict.Symptom) bool { return s.Kind == verdict.TakesNoTasks }) != c.stuck {
 			t.Errorf("%s: after a failover of %s, the symptoms are %+v", name, m.Work.Tasks.Failover, v.Symptoms)
+		}
+	}
+}
+
+func TestShutdownOfAJobNeedsARival(t *testing.T) {
+	signal := fault.Fault{Effect: fault.Terminate}
+	for asked, want := range map[time.Duration]bool{11 * time.Second: false, 16 * time.Second: true} {
+		r := &executor.Result{History: inSeconds("task! c0 10-15 Task=a"), Firings: []sim.Firing{{Fault: signal, At: 12 * time.Second}}}
+		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Work}, Fault: signal}
+		r.Requests = []wire.Request{{Client: 0, Delivered: 9 * time.Second}, {Client: 1, Delivered: asked}}
+		if got := lackedRival(r); got != want {
+			t.Errorf("the rival asked at %v: got %t", asked, got)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func play(
 		LoadMustWait: g.loadMustWait,
 		Complete:     g.completeHistory,
 		Assess: func(r *executor.Result) {
-			if !g.isJob() && missedTask(r) {
+			if g.isJob() && lackedRival(r) || !g.isJob() && missedTask(r) {
 				r.Outcome.Status = executor.ProbeNotReached
 			}
 		},
