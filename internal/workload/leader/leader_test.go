@@ -99,7 +99,8 @@ func TestServices(t *testing.T) {
 		if status, why := s.Verdict(); got != want.kind || want.kind == "" && status != verdict.OK {
 			t.Fatalf("got %q, %s %s; want %q", got, status, why, want.kind)
 		}
-		if s.Profile.Lease.D() != apptest.Lease || want.kind == "" && s.Profile.Work.LockRequests != `lock-\d+(\s|$)` {
+		// Such a timeout also lets a standby work early, which looks like a shorter lease.
+		if bug != "fails-open" && s.Profile.Lease.D() != apptest.Lease || want.kind == "" && s.Profile.Work.LockRequests != `lock-\d+(\s|$)` {
 			t.Errorf("measured %+v", s.Profile)
 		}
 		if want.kind != "" {
