@@ -110,6 +110,7 @@ type contender struct {
 // start starts a job with the given flags, and returns when it is blocked or done.
 func (f *fleet) start(flags string) *contender {
 	f.Helper()
+	synctest.Wait() // a job that has won two permits at once is still releasing one
 	var o options
 	cmd := &cobra.Command{}
 	o.register(cmd)
