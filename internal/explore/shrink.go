@@ -130,7 +130,8 @@ func (e *engine) chooseStory(g *group) {
 	if len(unreliable) >= maxUnreliable {
 		g.next = unreliable[0]
 	}
-	if g.failure = g.next; !g.next.proven() {
+	g.failure = g.next
+	if !g.next.proven() {
 		g.failure = least(g.members, func(f *failure) []int {
 			return append([]int{rank(!f.proven()), rank(f.fluke()), rank(!recurs(f.sightings)), rank(f != g.next)}, detours(f)...)
 		})

@@ -47,7 +47,8 @@ func (s *mongoSessions) follow(c *Conn, id ID, command *mongoCall, reply bsonFie
 	case ok && slices.Contains(mongoWrites, command.name):
 		t.enlist(c.log, id)
 	}
-	if t.last = c; len(t.writes) == 0 {
+	t.last = c
+	if len(t.writes) == 0 {
 		delete(s.open, command.session)
 	} else {
 		s.open[command.session] = t

@@ -144,7 +144,8 @@ func (d *mySQL) readResults(c *Conn, b []byte, s *myStatement) message {
 		r.size = p.size
 	}
 	m := message{size: r.size, continues: c.pending[0].id}
-	if r.size = 0; r.ended {
+	r.size = 0
+	if r.ended {
 		c.followSQL(d.outcome(s))
 		m.id = c.answer(0, strings.Join(r.results, "; "))
 		*r = myReply{}
@@ -197,7 +198,8 @@ func (d *mySQL) readHead(p *myPackets, first reader, s *myStatement) {
 	if n > 0 {
 		s.columns = columns
 	}
-	if d.reply.inRows = true; status&myCursorExists != 0 {
+	d.reply.inRows = true
+	if status&myCursorExists != 0 {
 		d.endResult("no rows", status)
 	}
 }

@@ -153,7 +153,8 @@ func (d *postgres) fromClient(c *Conn, b []byte) message {
 	case 'E': // a part of a long batch
 		d.flushed = true
 	case 'H':
-		if d.flushed = true; d.executes > 0 {
+		d.flushed = true
+		if d.executes > 0 {
 			m.id = d.ask(c, last)
 		}
 	case 'F', 'Q', 'S':

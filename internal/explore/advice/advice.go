@@ -95,7 +95,8 @@ func For(r *executor.Result, s verdict.Symptom) Cause {
 			return Cause{Advice: p.remedy}
 		}
 		if c := p.premise(x); c.Advice != "" {
-			if c.Advice += " " + x.fitted(p.remedy); p.remedy == "" {
+			c.Advice += " " + x.fitted(p.remedy)
+			if p.remedy == "" {
 				c.Advice = ""
 			}
 			return c

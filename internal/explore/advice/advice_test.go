@@ -122,6 +122,10 @@ func TestRepeatedJob(t *testing.T) {
 	if got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "job", At: 20 * ms, Size: 480 * ms}).Advice; !strings.Contains(got, "Keep the lock") {
 		t.Errorf("an overlap at shutdown: got %q", got)
 	}
+	r.History[1] = hit(9*ms, 2, fault.Terminate, history.Invoke)
+	if got := For(r, verdict.Symptom{Kind: verdict.RanTwice, Task: "job", At: 20 * ms, Size: 480 * ms}).Advice; got != "" {
+		t.Errorf("the shutdown of a bystander: got %q", got)
+	}
 }
 
 // A release that checks the holder's ID still ends the wrong lease if both leases have that ID.

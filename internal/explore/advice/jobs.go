@@ -9,16 +9,18 @@ import (
 var ofJobs = []piece{
 	{ranTwice, outlasts, "Renew the lease until the task ends, or end the task before the lease does."},
 	{ranTwice, deliveryAllows, "Your tasks must be able to cope with it."},
-	{ranTwice, freedAtShutdown, "Keep the lock until the work has ended, or end the work before releasing the lock."},
+	{ranTwice, repeatedAtShutdown, "Keep the lock until the work has ended, or end the work before releasing the lock."},
 	{ranTwice, recordedLate, "Record a task as done before releasing the lock."},
 	{ranTwice, repeatedOnError, "An error does not mean that the lock is free, or that a task is still to be done. Ask again, or exit."},
 	{ranTwice, waitedAndRepeated, "Read what is left to do after getting the lock, and not before."},
 }
 
-func freedAtShutdown(x *scene) Cause {
+// repeatedAtShutdown requires that the replica which got the signal is the one that was doing the task.
+func repeatedAtShutdown(x *scene) Cause {
 	f, ok := last(x.faults, func(f span) bool { return f.is(fault.Terminate) && f.Client != x.Client })
-	return sayIf(ok && x.Size > 0, "c%d got the lock while c%d was shutting down, and still working.", x.Client, f.Client).
-		because("the lock is free before the work has ended")
+	_, began := last(x.attempts(), func(r span) bool { return r.Client == f.Client })
+	return sayIf(ok && began && x.Size > 0, "c%d began the task while c%d was shutting down, and still working.", x.Client, f.Client).
+		because("the next begins while the first is shutting down")
 }
 
 func recordedLate(x *scene) Cause {

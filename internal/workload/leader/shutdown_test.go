@@ -41,7 +41,8 @@ func shutsDown(bug string) func(address, lock string) {
 		for leads := true; leads && len(stop) == 0; {
 			fmt.Println("tick begins")
 			for range 8 {
-				if time.Sleep(apptest.Lease / 40); len(stop) > 0 && bug == "releases-first" && leads {
+				time.Sleep(apptest.Lease / 40)
+				if len(stop) > 0 && bug == "releases-first" && leads {
 					leads = !call(release, me, 0)
 				}
 			}

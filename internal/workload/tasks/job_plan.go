@@ -68,7 +68,7 @@ func refuseLongJob(ctx context.Context, app *subjects.Application, r *executor.R
 		return context.Cause(ctx)
 	}
 	return fmt.Errorf("the program is a job that ends after about %d tasks, which take too long to test; "+
-		"give it less to do, such as three tasks of 0.3s", len(l.Tasks))
+		"give it less to do, such as three tasks of a second", len(l.Tasks))
 }
 
 // measureJob stands for the first run of a job. One replica does the job alone, another meets a held lock, and the result

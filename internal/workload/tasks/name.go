@@ -62,7 +62,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	// If even a crash leaves a job stuck, or a declaration would allow the symptom, no particular fault is to blame.
 	profile := r.Scenario.Probe.Profile
 	alwaysStuck := s.Kind == verdict.Stuck && (profile.Permanent || profile.Takeover == 0 && f.Effect != "")
-	if m.Declare = s.Declare; alwaysStuck || m.Undeclared() {
+	m.Declare = s.Declare
+	if alwaysStuck || m.Undeclared() {
 		m.Trigger = workload.AnyFault
 	}
 	if s.Lacks != "" && s.Overrun == 0 && m.Trigger != workload.ServerBroken {
