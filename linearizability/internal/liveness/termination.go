@@ -108,7 +108,10 @@ func callSucceeds(p *timeline.Pass) {
 	if !p.Complete {
 		return
 	}
+	// After a timeout, a client may fail at once until it has reconnected, or its circuit breaker has closed.
+	timedOut := map[int]bool{} // by client: whether a stall may have timed out a call, and all have failed since
 	for _, k := range p.Calls {
+		timedOut[k.Client] = k.Failed() && (timedOut[k.Client] || mayHaveTimedOut(p, k))
 		givenUp := k.Canceled != index.Never || k.GiveUpEvent >= 0
 		if !k.Returned() || givenUp || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
 			continue
@@ -125,7 +128,7 @@ func callSucceeds(p *timeline.Pass) {
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(p.TimedOutUnanswered(k), index.ExemptUnknownOutcome):
 		case p.Exempts(onEndedLease(p, k), index.ExemptMayHaveExpired):
-		case p.Exempts(stallExplainsError(p, k), index.ExemptStalled):
+		case p.Exempts(stallExplainsError(p, k, timedOut[k.Client]), index.ExemptStalled):
 		case p.Exempts(loadExplainsError(p, k), index.ExemptDisturbed):
 		default:
 			s.Kind = verdict.CallFails
@@ -183,8 +186,8 @@ func mayMeetBrokenConnection(p *timeline.Pass, k *index.Call) bool {
 }
 
 // stallExplainsError reports whether a stall may have caused the error of the call k, by making a
-// request time out, or by ending the caller's lease or session.
-func stallExplainsError(p *timeline.Pass, k *index.Call) bool {
+// request time out (timedOut), or by ending the caller's lease or session.
+func stallExplainsError(p *timeline.Pass, k *index.Call, timedOut bool) bool {
 	kind := timeline.ReadError(k.Result.Detail)
 	if k.Result.Refused {
 		return false
@@ -202,7 +205,7 @@ func stallExplainsError(p *timeline.Pass, k *index.Call) bool {
 	// Once a stall has ended a client's session with the server, any later call of that client may
 	// fail. Not every session shows in the profile, so the error itself may be the only sign of one.
 	hasSession := p.Profile.Session || kind == timeline.TimeoutError
-	return mayHaveTimedOut(p, k) || hasSession && p.StalledLong(sessionExposedFrom(p, k), k.To)
+	return timedOut || hasSession && p.StalledLong(sessionExposedFrom(p, k), k.To)
 }
 
 // sessionExposedFrom returns the time from which a stall can have ended the session that the call k uses.
