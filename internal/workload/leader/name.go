@@ -6,16 +6,13 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
-	"github.com/lockproof/lockproof/linearizability/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -152,8 +149,6 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 	cause := causeOf(p, r.Params.Contract)
 	unlocked := cause + " lets a replica work without the lock"
 	switch {
-	case s.Kind == verdict.ReplicaFails && failsAfterDeletion(r, s):
-		return "A replica deletes the record of another, which then fails"
 	case s.Kind == verdict.ReplicaFails:
 		return "A replica fails without any fault"
 	case s.Kind == verdict.NotFreed:
@@ -185,56 +180,12 @@ func (Workload) Title(r *executor.Result, s verdict.Symptom) string {
 		return cause + " holds up the work beyond the lease"
 	case !p.HasFault():
 		return "A replica works without the lock, with no fault"
-	case p.Point.Step == Leader && s.Client != script.Victim && (p.Reaction == comesBack || p.Reaction == replica.Terminated):
-		if hitByOwnDelay(r, s) {
-			return "A leader's own delayed request lets it work without the lock"
-		}
-		return cause + " lets the former leader free its successor's lock"
 	case p.Fault.Impact() == fault.Skews, p.Fault.Effect == fault.ReplicaLag, p.Reaction == cutOff:
 		return unlocked
 	case p.Point.Step == Takeover, p.Point.Step == Starting:
 		return cause + " lets two replicas work"
 	}
 	return unlocked
-}
-
-// failsAfterDeletion reports whether the replica that fails in s had just found that another had deleted its
-// record. That is so if its last request was turned down, although the same request had succeeded the time before,
-// and another replica deleted the record in between. A replica that fails may still try to release its lock, so
-// its own deletions do not count as its last request.
-func failsAfterDeletion(r *executor.Result, s verdict.Symptom) bool {
-	started := time.Duration(processAt(r.History, s.Client, int64(s.At)).started)
-	own := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool {
-		return q.Client != s.Client || q.Sent < started || q.Sent > s.At || q.Background || q.Deletes != nil
-	})
-	if len(own) == 0 || !isDeclined(own[len(own)-1]) {
-		return false
-	}
-	last := own[len(own)-1]
-	for _, before := range slices.Backward(own[:len(own)-1]) {
-		if before.Text == last.Text && before.Server == last.Server {
-			return before.TookEffect() > 0 && slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
-				between := before.TookEffect() < q.TookEffect() && q.TookEffect() < last.Delivered
-				return between && q.Client != s.Client && q.Server == last.Server && q.Deletes != nil && namesDeleted(last.Text, q.Deletes)
-			})
-		}
-	}
-	return false
-}
-
-// hitByOwnDelay reports whether the overlap s began only after the delayed requests of the replica that shows it had
-// arrived. While a former leader comes back, the requests of its successor are delayed; see letBack. If the former
-// leader frees the lock, the overlap begins within that delay.
-func hitByOwnDelay(r *executor.Result, s verdict.Symptom) bool {
-	var began time.Duration
-	for _, w := range limits.WorkIntervals(&r.Params, r.History) {
-		if w.Client != s.Client && w.From <= s.At {
-			began = w.From
-		}
-	}
-	return slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
-		return q.Client == s.Client && q.Fault == fault.DelayRequest && q.Outcome() == wire.Applied && q.Delivered < began
-	})
 }
 
 // causeOf returns the fault of p as the beginning of a title, such as "A partition in a standby". The

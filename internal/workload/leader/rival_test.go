@@ -14,7 +14,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/internal/wire/wiretest"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -183,46 +182,6 @@ func TestTitleBlamesNoFaultOfAnotherReplica(t *testing.T) {
 	}
 }
 
-// c0 fails after the last of the requests.
-func TestTitleOfAFailureNamesADeletion(t *testing.T) {
-	const (
-		renews   = "0 UPDATE locks SET until = now() WHERE name = 'job' -> UPDATE 1"
-		refused  = "0 UPDATE locks SET until = now() WHERE name = 'job' -> UPDATE 0"
-		deletes  = "1 DELETE FROM locks WHERE name = 'job' -> DELETE 1"
-		releases = "0 DELETE FROM locks WHERE name = 'job' -> DELETE 0"
-	)
-	for name, c := range map[string]struct {
-		lines []string
-		want  bool
-	}{
-		"the record is deleted":      {[]string{renews, deletes, refused}, true},
-		"it releases before it ends": {[]string{renews, deletes, refused, releases}, true},
-		"on Redis":                   {[]string{"0 set job a xx px 9 -> +OK", "1 del job -> :1", "0 set job a xx px 9 -> $-1"}, true},
-		"it never had the record":    {[]string{refused, deletes, refused}, false},
-		"it wrote after that":        {[]string{renews, deletes, renews, refused}, false},
-		"it was refused before":      {[]string{renews, refused, deletes, refused}, false},
-		"it went on":                 {[]string{renews, deletes, refused, "0 SELECT 1 FROM x -> error 42P01"}, false},
-		"nothing is deleted":         {[]string{renews, "1" + releases[1:], refused}, false},
-		"it deletes its own record":  {[]string{renews, "0" + deletes[1:], refused}, false},
-		"another record is deleted":  {[]string{renews, strings.Replace(deletes, "job", "other", 1), refused}, false},
-	} {
-		r := guessedRun()
-		r.Requests = wiretest.Converse(c.lines...).Since(0)
-		got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.ReplicaFails, At: ms})
-		if strings.Contains(got, "delete") != c.want {
-			t.Errorf("%s: got %q", name, got)
-		}
-	}
-	for elsewhere := range 3 {
-		r := guessedRun()
-		r.Requests = slices.DeleteFunc(wiretest.Converse(renews, deletes, refused).Since(0), func(q wire.Request) bool { return q.Background })
-		r.Requests[elsewhere].Server = 1
-		if got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.ReplicaFails, At: ms}); strings.Contains(got, "delete") {
-			t.Errorf("request %d went to another server, but got %q", elsewhere, got)
-		}
-	}
-}
-
 // A standby that counts the lease wrongly shows that in any takeover, whichever fault has stopped the leader.
 func TestEarlyTakeoverIsNotBlamedOnTheLeadersFault(t *testing.T) {
 	early := verdict.Symptom{Kind: verdict.Overwrite, Client: 1, At: 3000 * ms}
@@ -247,16 +206,4 @@ func overwrittenRun(effect fault.Effect, ttl time.Duration) *executor.Result {
 	r := guessedRun(works(0, 1000*ms, 2000*ms), history.Events{claim}, works(1, 3100*ms, 4000*ms))
 	r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: effect}}
 	return r
-}
-
-// c1 succeeds c0, and its request is delayed until 3s. c2 works beside it from before or from after that time.
-func TestTitleBlamesWhoFreedTheLock(t *testing.T) {
-	for began, want := range map[time.Duration]string{2500 * ms: "former leader", 3500 * ms: "own delayed request"} {
-		r := guessedRun(works(1, 1000*ms, 4000*ms), works(2, began, 5000*ms))
-		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: Leader}, Fault: fault.Fault{Effect: fault.Pause}, Reaction: comesBack}
-		r.Requests = []wire.Request{{Client: 1, Sent: 2000 * ms, Delivered: 3000 * ms, Reply: "1", Fault: fault.DelayRequest}}
-		if got := (Workload{}).Title(r, verdict.Symptom{Kind: verdict.LateWork, Client: 1, At: 4000 * ms}); !strings.Contains(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
 }

@@ -5,8 +5,8 @@
 // simulator, where it can be repeated exactly, or live, in real time.
 //
 // Start with [Run] in random.go. workload.go has what the clients do, and prologue.go has the fixed
-// calls with which a live run begins. check.go gives a run its verdict, cause.go finds out how two
-// clients came to hold a lock at once, and setup.go tells a wrong set-up from a bug in the lock.
+// calls with which a live run begins. cause.go finds out how two clients came to hold a lock at
+// once, and setup.go tells a wrong set-up from a bug in the lock.
 // Package explore/search builds on this package. It runs a scenario with many seeds, which is
 // called a campaign, and shrinks a scenario that fails.
 //
