@@ -16,11 +16,12 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// advise picks the best of the measured settings, confirms its figures in a final trial, and
-// returns the answer for the result. If no setting can be advised, the answer says why.
+// advise chooses a setting, and returns the answer for the result. If none can be advised, the answer says why.
 func (t *tuner) advise(ctx context.Context) (string, error) {
-	best := t.measured.best(t.Needs)
+	best, refutation, err := t.choose(ctx)
 	switch {
+	case err != nil:
+		return "", err
 	case t.measured.broken() && t.c.Subject.Application != nil:
 		// The program may renew at an interval of its own, for which only this ttl is too short.
 		i := slices.IndexFunc(t.measured, func(s *setting) bool { return s.undisturbed.overlaps > 0 })
@@ -43,15 +44,11 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		}
 		needs := describeNeeds(t.Needs)
 		return t.reject("No setting that was tried " + needs + ". The nearest is " + best.describe("")), nil
-	}
-	refutation, err := t.confirm(ctx, best)
-	if err != nil {
-		return "", err
-	}
-	if refutation != "" {
+	case refutation != "":
 		t.marked = best
 		t.remark = result.Refuted
-		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s.", best.ttl, refutation)), nil
+		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s. The outcome varies, so leave more room "+
+			"between --survive and --max-failover.", best.ttl, refutation)), nil
 	}
 	if err := t.tryStoreFailovers(ctx, best); err != nil {
 		return "", err
@@ -61,7 +58,7 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		t.Incomplete = true
 		t.marked = best
 		t.remark = result.Nearest
-		return "Unknown, because the host was overloaded. Nothing confirms " + best.describe(""), nil
+		return "Unknown, because the host was overloaded. Measure again before you rely on " + best.describe(""), nil
 	}
 
 	// The final trial has confirmed the setting. Add it to the result as text that the user can

@@ -85,6 +85,8 @@ const (
 	// matter of chance for a lock with random retry delays. A holder that loses its lock in one
 	// outage out of ten survives all 30 with a probability of only 4%.
 	finalOutages = 30
+	// maxFinalTrials is how many final trials may refute their figures before Tune gives up.
+	maxFinalTrials = 3
 )
 
 // withMargin returns d lengthened by marginPercent.
@@ -226,14 +228,11 @@ func Tune(ctx context.Context, c TuneConfig) (*result.Result, error) {
 		return nil, err
 	}
 	t := &tuner{benchmark: newBenchmark(result.Tune, c.Target), c: c.withDefaults()}
+	t.mayRenewMore = len(c.Renewals) == 0 && c.Subject.Application == nil
 	t.Needs, t.ahead = t.c.Needs, t.c.forecast()
 	var err error
 	for i := 0; i < len(t.c.Renewals) && err == nil; i++ {
 		err = t.measureSeries(ctx, t.c.Renewals[i])
-	}
-	if err == nil && len(c.Renewals) == 0 && c.Subject.Application == nil && t.worthRenewingMore() {
-		t.ahead.searches = t.c.forecast().searches
-		err = t.measureSeries(ctx, Renewal{Divisor: frequentDivisor})
 	}
 	var answer string
 	if err == nil {
@@ -257,6 +256,8 @@ type tuner struct {
 	c TuneConfig
 	// measured has all settings that have been measured, for all renewal intervals.
 	measured series
+	// mayRenewMore is set while frequentDivisor is still to be tried, should no setting meet the needs.
+	mayRenewMore bool
 	// marked is the setting that the result singles out with a remark, or nil.
 	marked *setting
 	// remark is the text of that remark: result.Advised, result.Nearest or result.Refuted.
@@ -403,6 +404,32 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	return set, err
 }
 
+// choose returns the best setting, or nil. If that meets the needs, it has had a final trial, whose result is returned too.
+// A trial that refutes a setting corrects its figures, and the choice is made again.
+func (t *tuner) choose(ctx context.Context) (best *setting, refutation string, err error) {
+	for trial := 1; ; trial++ {
+		if t.mayRenewMore && t.worthRenewingMore() {
+			t.mayRenewMore, t.ahead.searches = false, t.c.forecast().searches
+			if err := t.measureSeries(ctx, Renewal{Divisor: frequentDivisor}); err != nil {
+				return nil, "", err
+			}
+		}
+		best = t.measured.best(t.Needs)
+		if best == nil || t.measured.broken() || !best.meets(t.Needs) {
+			return best, "", nil
+		}
+		if trial > 1 && t.Needs.Survive > 0 {
+			best.survivableOutage = t.Needs.Survive // the search can be lucky, so claim no more than is needed
+		}
+		refutation, err = t.confirm(ctx, best)
+		if err != nil || refutation == "" || trial == maxFinalTrials || t.lastRound.overloaded() {
+			return best, refutation, err
+		}
+		t.Notef("In a final trial of ttl %s, %s.", best.ttl, refutation)
+		best.setFigures()
+	}
+}
+
 // confirm runs the final trial of a setting, with new clients. The trial tests the two figures that
 // the advice will state: the failover time, and the longest outage that a holder survives. confirm
 // returns "" if both are confirmed, and otherwise describes the figure that was refuted.
@@ -424,7 +451,7 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 			err = t.playRound(set.ttl, "final trial, round", round, n, func() error {
 				return r.finalRound(set, round, lengths, &t.lastRound)
 			})
-			refutation = set.refutation(length, t.Needs)
+			refutation = set.refutation(length)
 		}
 		return err
 	})
@@ -433,16 +460,11 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 
 // refutation describes the figure of s that the final trial has contradicted, or returns "" if
 // there is none. The argument length is the duration of the outages in the final trial.
-func (s *setting) refutation(length time.Duration, n result.Needs) string {
+func (s *setting) refutation(length time.Duration) string {
 	lost := s.outagesWhere(func(x *search) bool { return s.survivableOutage > 0 && x.failed == length })
 	switch {
 	case len(lost) > 0:
-		text := fmt.Sprintf("a holder did not survive an outage (%s) of %s", lost[0], duration(s.survivableOutage))
-		if n.Survive > 0 && n.Survive < s.survivableOutage {
-			text += fmt.Sprintf(". Another had survived a longer one, so the outcome varies. "+
-				"The trial does not show whether %s is too long", n.Survive)
-		}
-		return text
+		return fmt.Sprintf("a holder did not survive an outage (%s) of %s", lost[0], duration(s.survivableOutage))
 	case s.slowest() < 0 || s.slowest() > s.failover:
 		return "a failover took over " + duration(s.failover)
 	}

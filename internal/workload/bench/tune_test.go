@@ -138,11 +138,11 @@ func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 	targets := map[string]bench.Target{"did not survive an outage (disconnect)": losesLock, "a failover took": failsOverLate}
 	for want, target := range targets {
 		starts, target.Progress = 0, progress
-		c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
+		c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s, MaxFailover: 36 * s}}
 		c.Uses = func(_, _ time.Duration) []bench.Use { return []bench.Use{{Name: "a", Settings: "settings"}} }
 		r := must(t)(bench.Tune(t.Context(), c))
-		wantText(t, r.Answer, want)
-		if !r.Failed || r.Settings != nil || r.Cells[0].Remark != result.Refuted {
+		wantText(t, r.Answer+strings.Join(r.Notes, " "), want)
+		if !r.Failed || r.Settings != nil || slices.ContainsFunc(r.Cells, func(c result.Cell) bool { return c.Remark == result.Advised }) {
 			t.Errorf("%+v", r)
 		}
 	}
@@ -152,13 +152,30 @@ func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	rounds := 0
-	target := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[rounds == 3] })
-	target.Progress = func(step bench.Step) { rounds += strings.Count(step.Text, "final trial") }
+	fails := false
+	target := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[fails] })
+	target.Progress = func(step bench.Step) { fails = strings.Contains(step.Text, "final trial, round 3 ") }
 	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
-	answer := must(t)(bench.Tune(t.Context(), c)).Answer
-	wantText(t, answer, "No advice")
-	wantText(t, answer, "does not show whether 5s is too long")
+	r := must(t)(bench.Tune(t.Context(), c))
+	wantText(t, r.Answer, "No advice")
+	wantText(t, strings.Join(r.Notes, " "), "did not survive an outage (disconnect) of 5s")
+}
+
+// The search finds an outage that the lock survives only by luck, but the user needs much less.
+func TestTuneFallsBackToTheNeed(t *testing.T) {
+	t.Parallel()
+	limit := math.MaxInt
+	target := brittle(t, func() int { return limit })
+	target.Progress = func(step bench.Step) {
+		if strings.Contains(step.Text, "final trial") {
+			limit = 6
+		}
+	}
+	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: s / 5}}
+	r := must(t)(bench.Tune(t.Context(), c))
+	wantText(t, strings.Join(r.Notes, " "), "In a final trial of ttl 30s, a holder did not survive")
+	wantText(t, r.Answer, "Use ttl 30s")
+	wantText(t, r.Answer, "survives an outage of 200ms.")
 }
 
 func TestTuneNamesTheSettingsOfAUse(t *testing.T) {
@@ -295,7 +312,7 @@ func TestTuneRejectsShorterLease(t *testing.T) {
 
 func TestTuneWarnsOfTwoHolders(t *testing.T) {
 	t.Parallel()
-	c := bench.TuneConfig{Target: simulated(builtIn(t, "natslock")), TTLs: []time.Duration{10 * s}, Needs: result.Needs{Survive: s}}
+	c := bench.TuneConfig{Target: simulated(builtIn(t, "natslock")), TTLs: []time.Duration{10 * s}, Needs: result.Needs{Survive: s / 5}}
 	if r := must(t)(bench.Tune(t.Context(), c)); !r.Failed || !strings.Contains(r.Answer, "without any fault") {
 		t.Errorf("a lock that races: %s", r.Answer)
 	}
@@ -324,7 +341,7 @@ func TestTuneUnrenewedLock(t *testing.T) {
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target}))
 	wantText(t, r.Answer, "Use ttl 8s: fails over")
 	wantText(t, r.Answer, "not renewed")
-	if r = must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, Needs: result.Needs{Survive: s}})); !r.Failed {
+	if r = must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, Needs: result.Needs{Survive: s / 5}})); !r.Failed {
 		t.Error(r.Answer)
 	}
 }

@@ -45,7 +45,7 @@ func Terminal(w io.Writer, r *result.Result, verbose bool) error {
 		if cut {
 			lines = append(lines, "This is not all: see the report, or use --verbose.")
 		} else if len(dropped) > 0 {
-			lines = append(lines, wrap("No room for "+strings.Join(dropped, ", ")+": see the report, or use --verbose.")...)
+			lines = append(lines, wrap("Columns that do not fit: "+strings.Join(dropped, ", ")+". See the report, or use --verbose.")...)
 		}
 		for len(lines) > 0 && lines[len(lines)-1] == "" {
 			lines = lines[:len(lines)-1]
