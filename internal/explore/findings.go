@@ -314,7 +314,7 @@ func (e *engine) unreachedName() string {
 func (e *engine) addFacts(s *Summary) {
 	e.noteSeen()
 	if short := filter(e.selected(), func(x *entry) bool { return x.tries > 0 && len(x.early) > 0 && x.Result() == nil }); len(short) > 0 {
-		e.Note(humanize.Counted(len(short), "further probe") + " ran only with guessed waits, and showed nothing certain")
+		e.Note(humanize.Counted(len(short), "further probe") + " had only a short trial run, which showed nothing certain")
 	}
 	if e.interrupted || e.outOfBudget || len(e.Only) > 0 || e.Incomplete != "" {
 		e.Coverage.Partial = true

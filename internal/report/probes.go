@@ -124,6 +124,9 @@ func (v *view) addProbes(probes []*executor.Result) []table {
 			p.Reason = clean(p.Reason)
 			c.status, c.message = verdict.NotApplicable, string(p.Status)+when(p.Reason != "", ": "+p.Reason)
 		}
+		if c.message == string(p.Status) {
+			c.message += ": see the findings"
+		}
 		if p.Status == executor.ProbeUnknown || p.Status == executor.ProbeNotReached {
 			undecided.add("-", p.Name+": "+c.message)
 		}

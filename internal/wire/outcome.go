@@ -84,7 +84,9 @@ func NewErrors(requests []Request, since time.Duration) func(*Request) bool {
 		}
 	}
 	return func(q *Request) bool {
-		return q.Failed() && !routine[q.Reply] && max(q.Sent, q.Delivered) >= since
+		// A client of Redis offers its options on each new connection, and may have opened none before the fault.
+		declined := q.Background && strings.HasPrefix(q.Op, "CLIENT ") && q.Reply == "error ERR"
+		return q.Failed() && !routine[q.Reply] && !declined && max(q.Sent, q.Delivered) >= since
 	}
 }
 

@@ -280,14 +280,16 @@ func TestStoryHasTheFailedAcknowledgment(t *testing.T) {
 
 func TestStoryHasTheErrorThatFollowsAFault(t *testing.T) {
 	r := newProbe()
-	r.request(0, "CLIENT SETINFO", "error ERR").Background = true
+	r.request(0, "HELLO", "error NOPROTO").Background = true
 	r.call(0, history.OpAcquire, "create").cite()
 	r.inject(0, fault.Partition)
-	r.request(0, "CLIENT SETINFO", "error ERR").Background = true
+	r.request(0, "HELLO", "error NOPROTO").Background = true
+	options := r.request(0, "CLIENT SETINFO", "error ERR")
+	options.Op, options.Background = options.Text, true
 	r.request(0, "connect", "error SessionExpired").Background = true
 	r.chatter(0, "a")
 	r.call(1, history.OpAcquire, "create").cite()
-	r.want(t, 4, `c0 connect -> error SessionExpired`, `!SETINFO`)
+	r.want(t, 4, `c0 connect -> error SessionExpired`, `!SETINFO`, `!HELLO`)
 }
 
 func TestStoryHasTheDeletionThatFreedTheLock(t *testing.T) {

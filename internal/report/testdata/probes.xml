@@ -18,25 +18,25 @@
     </testcase>
     <testcase name="A.acquire+A.release" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000"></testcase>
     <testcase name="A.acquire+A.read-in-write+A.leave" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000">
-      <skipped message="violation"></skipped>
+      <skipped message="violation: see the findings"></skipped>
     </testcase>
     <testcase name="A.acquire+A.read-in-write+A.leave+B.wait" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000">
-      <skipped message="violation"></skipped>
+      <skipped message="violation: see the findings"></skipped>
     </testcase>
     <testcase name="acquire/1/crash" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000">
-      <skipped message="violation"></skipped>
+      <skipped message="violation: see the findings"></skipped>
     </testcase>
     <testcase name="acquire/2/lose-reply" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000">
       <skipped message="not reached: c0 did not send that request"></skipped>
     </testcase>
     <testcase name="hold/0/pause" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000">
-      <skipped message="limitation"></skipped>
+      <skipped message="limitation: see the findings"></skipped>
     </testcase>
     <testcase name="hold/1/reset-request" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000">
-      <skipped message="warning"></skipped>
+      <skipped message="warning: see the findings"></skipped>
     </testcase>
     <testcase name="release/2/delay-request" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000">
-      <skipped message="violation"></skipped>
+      <skipped message="violation: see the findings"></skipped>
     </testcase>
     <system-out>3 findings in 8 probes; 1 warning, 1 limitation, 1 not reached; A late release removes the next holder&#39;s lock&#xA;seen: stuck in 1 probe, such as hold, which a recorded stall may explain&#xA;the number of requests of wait varies&#xA;not tested: clock-ahead: this container forbids tracing</system-out>
   </testsuite>

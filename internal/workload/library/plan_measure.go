@@ -156,7 +156,7 @@ func (e *planner) sampleLease(ctx context.Context, retry int, once *executor.Res
 		}
 		longest := limits.TakeoverLimit(e.Profile, ttl)
 		slow := time.AfterFunc(max(limits.StartupTime, timing.OverdueExpiry(ttl)+timing.LongHold(ttl)), func() {
-			e.Notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s.", longest))
+			e.Notify(fmt.Sprintf("No client has yet got the lock of a crashed holder; waiting for up to %s.", longest))
 		})
 		e.Measuring("how long the lock is kept")
 		results, err := e.sample(ctx, retry, scripts...)
