@@ -19,7 +19,7 @@ import (
 //
 // In a block of the language "console", a line that begins with "$ " is a command, and the lines after
 // it are its standard output. Numbers and spacing may differ, and "..." stands for any text. The exit
-// status must be 1 if a line begins with VIOLATION or "--- FAIL", and 0 otherwise. A command that names a
+// status must be 1 if a line begins with VIOLATION or "--- FAIL", 2 if it begins with UNKNOWN, and 0 otherwise. A command that names a
 // package in ./cmd runs in the checkout. A block that follows <!-- file NAME --> is written to that file.
 // Commands that cannot run here are in a block of the language "sh" that begins with "# Needs".
 func TestDocuments(t *testing.T) {
@@ -127,6 +127,8 @@ func (s step) run(t *testing.T, root, dir, bin string, env []string) {
 	want := 0
 	if strings.Contains("\n"+s.text, "\nVIOLATION") || strings.Contains("\n"+s.text, "\n--- FAIL") {
 		want = 1
+	} else if strings.HasPrefix(s.text, "UNKNOWN") {
+		want = 2
 	}
 	if got := cmd.ProcessState.ExitCode(); got != want || !quotes(s.text, string(stdout)) {
 		t.Errorf("%s\nexit status %d, want %d. The document has:\n%s\nThe command printed:\n%s%s", s.command, got, want, s.text, stdout, &stderr)
