@@ -113,7 +113,7 @@ func (g *Group) Stopped() error { return g.stopped }
 func (g *Group) Stop(why error) { g.stopped = cmp.Or(g.stopped, why) }
 
 // Failure returns a set-up error whose message ends with the last output of r and of the load, to
-// help the user find the mistake.
+// help the user find the mistake. If a process of r has failed, the output is that one's.
 func (g *Group) Failure(r *Replica, format string, args ...any) error {
 	var hint string
 	if log := g.d.World().Requests(); log != nil {
@@ -122,7 +122,7 @@ func (g *Group) Failure(r *Replica, format string, args ...any) error {
 		}
 	}
 	return setupError("%s%s%s%s", fmt.Sprintf(format, args...), hint,
-		lastOutput("program", r.process.Load()), lastOutput("command", g.commandProcess.Load()))
+		lastOutput("program", cmp.Or(r.failed.Load(), r.process.Load())), lastOutput("command", g.commandProcess.Load()))
 }
 
 // Measures reports whether this is the application's first run, which has no profile yet and must

@@ -89,6 +89,8 @@ type Replica struct {
 	wake chan struct{}
 	// process is the latest process, which may have exited. It is nil before the first start.
 	process atomic.Pointer[live.Process]
+	// failed is the latest process that has failed, or nil.
+	failed atomic.Pointer[live.Process]
 	// killedAt is the time at which a crash fault killed the latest process, in nanoseconds since the
 	// start of the probe. It is 0 if the process has not been killed.
 	killedAt atomic.Int64
@@ -183,6 +185,7 @@ func (r *Replica) runOnce(ctx context.Context) error {
 		e.Phase = history.Info
 		e.Detail = "is killed"
 	} else if p.Result() != nil {
+		r.failed.Store(p)
 		e.Phase = history.Fail
 		e.Detail = strings.TrimSuffix(fmt.Sprintf("exits: %v: %v", p.Result(), said.Message()), ": ")
 	}

@@ -181,6 +181,16 @@ func TestWrongJobSetup(t *testing.T) {
 	})
 }
 
+// The failure is noticed only when the next process has begun to work.
+func TestFailureOfAJobShowsItsOutput(t *testing.T) {
+	t.Parallel()
+	const script = "test -e {shared}/ran || { : >{shared}/ran; echo no such table; exit 1; }; echo job; sleep 9"
+	a := subjects.Application{Command: []string{"sh", "-c", script}, Task: "^job"}
+	if _, err := apptest.Run(t, "none", a, "in-turn"); err == nil || !strings.Contains(err.Error(), "no such table") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // The first run sees no end of this job, but a probe with a long fault does.
 func TestLongJobIsNotBlamedForItsEnd(t *testing.T) {
 	slow.Test(t)
