@@ -3,3 +3,4 @@ build: mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib && javac -cp
 probe: >-
   --backend postgres --task '^migration begins' --done '^migration ends'
   -- java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp 'classes:lib/*' Migrate
+shown: task/no-fault/replica-fails
