@@ -148,7 +148,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	// A recent call that failed or was canceled may have left a lease behind. Ignore a repeated
 	// release, which the loop above has judged already. It may fail just because the lease is gone.
 	inDoubt := troubledCalls(p).Any(expired, at, func(k *index.Call) bool {
-		unknown := k.Failed() && k.To <= at || k.Canceled < at
+		unknown := (k.Failed() || p.RefusedUnanswered(k)) && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, clearedAt[k.Client])
 		return unknown && recent && k.Op != history.OpRepeat && closeOf(p, k) == nil
 	})
@@ -176,11 +176,11 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	return how, since
 }
 
-// troubledCalls returns the calls that failed or were canceled.
+// troubledCalls returns the calls that failed, were canceled, or gave up on a reply.
 func troubledCalls(p *timeline.Pass) intervals.Index[*index.Call] {
 	type key struct{}
 	return timeline.Remember(p.Facts, key{}, func() intervals.Index[*index.Call] {
-		smooth := func(k *index.Call) bool { return !k.Failed() && k.Canceled == index.Never }
+		smooth := func(k *index.Call) bool { return !k.Failed() && k.Canceled == index.Never && !p.RefusedUnanswered(k) }
 		return intervals.New(slices.DeleteFunc(slices.Clone(p.Calls), smooth), (*index.Call).Ends)
 	})
 }

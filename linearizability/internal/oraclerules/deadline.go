@@ -14,13 +14,13 @@ import (
 )
 
 // disturbances returns the intervals in which each client was disturbed, sorted by start. They are
-// the clients' pauses, the stalls of the host, and Params.Disturbed.
+// the clients' pauses and waits for overdue replies, the stalls of the host, and Params.Disturbed.
 //
 // If Params.Disturbed is empty, the history does not say whom the faults hit. All clients then count
 // as disturbed from the start until one ttl after HealAt. The extra ttl allows for the aftereffects
 // of a fault, such as a delayed request.
 func (x *checker) disturbances(p *timeline.Timeline) []history.Interval {
-	intervals := slices.Clone(x.Pauses)
+	intervals := slices.Concat(x.Pauses, p.Unanswered)
 	if len(p.Disturbed) == 0 {
 		intervals = append(intervals, history.Interval{Client: history.AllClients, To: p.HealAt + p.TTL})
 	}

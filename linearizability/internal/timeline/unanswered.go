@@ -16,6 +16,14 @@ func (t *Timeline) TimedOutUnanswered(k *index.Call) bool {
 	return k.Failed() && slices.ContainsFunc(t.Unanswered, func(wait history.Interval) bool { return t.failsFor(k, wait) })
 }
 
+// RefusedUnanswered reports whether k is a try that reported a refusal after one of its replies had been overdue.
+// It may have run out of time with a write that the server applied.
+func (t *Timeline) RefusedUnanswered(k *index.Call) bool {
+	return k.Try && k.Refused() && slices.ContainsFunc(t.Unanswered, func(wait history.Interval) bool {
+		return wait.Client == k.Client && k.From <= wait.From && wait.From <= k.To
+	})
+}
+
 // failsFor reports whether the given wait for a reply has made the call k fail.
 func (t *Timeline) failsFor(k *index.Call, wait history.Interval) bool {
 	own := wait.Client == k.Client && k.From <= wait.From && wait.From <= k.To && wait.To >= k.To-t.Period
