@@ -124,7 +124,7 @@ func (v *view) addProbes(probes []*executor.Result) []table {
 			p.Reason = clean(p.Reason)
 			c.status, c.message = verdict.NotApplicable, string(p.Status)+when(p.Reason != "", ": "+p.Reason)
 		}
-		if c.message == string(p.Status) {
+		if c.message == string(p.Status) && len(r.Verdict.Symptoms) > 0 {
 			c.message += ": see the findings"
 		}
 		if p.Status == executor.ProbeUnknown || p.Status == executor.ProbeNotReached {

@@ -132,6 +132,6 @@ is checked. Clock skew is not tried.`,
 	fl.DurationVar(&c.Needs.Survive, "survive", 0, "longest outage that must not cost a holder its lock")
 	listVar(fl, &c.TTLs, parseTTL, "ttl", "measure these lease durations, and choose among them")
 	listVar(fl, &c.Renewals, bench.ParseRenewal, "renew",
-		"renewal intervals, as times or fractions of the ttl (default 1/3, and 1/10 if a library meets the needs with no other)")
+		"renewal intervals, as times or fractions of the ttl (default 1/3; for a library, then 1/10 if the needs are not met)")
 	return cmd
 }

@@ -47,8 +47,8 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	case refutation != "":
 		t.marked = best
 		t.remark = result.Refuted
-		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s. The outcome varies, so leave more room "+
-			"between --survive and --max-failover.", best.ttl, refutation)), nil
+		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s. More room "+
+			"between --survive and --max-failover may help.", best.ttl, refutation)), nil
 	}
 	if err := t.tryStoreFailovers(ctx, best); err != nil {
 		return "", err

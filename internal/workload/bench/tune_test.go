@@ -158,6 +158,9 @@ func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
 	c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
 	r := must(t)(bench.Tune(t.Context(), c))
 	wantText(t, r.Answer, "No advice")
+	if !slices.ContainsFunc(r.Cells, func(c result.Cell) bool { return c.Remark == result.Refuted }) {
+		t.Errorf("no setting is marked as refuted: %+v", r.Cells)
+	}
 	wantText(t, strings.Join(r.Notes, " "), "did not survive an outage (disconnect) of 5s")
 }
 
@@ -312,7 +315,7 @@ func TestTuneRejectsShorterLease(t *testing.T) {
 
 func TestTuneWarnsOfTwoHolders(t *testing.T) {
 	t.Parallel()
-	c := bench.TuneConfig{Target: simulated(builtIn(t, "natslock")), TTLs: []time.Duration{10 * s}, Needs: result.Needs{Survive: s / 5}}
+	c := bench.TuneConfig{Target: simulated(builtIn(t, "natslock")), TTLs: []time.Duration{10 * s}, Needs: result.Needs{Survive: s}}
 	if r := must(t)(bench.Tune(t.Context(), c)); !r.Failed || !strings.Contains(r.Answer, "without any fault") {
 		t.Errorf("a lock that races: %s", r.Answer)
 	}
@@ -341,7 +344,7 @@ func TestTuneUnrenewedLock(t *testing.T) {
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target}))
 	wantText(t, r.Answer, "Use ttl 8s: fails over")
 	wantText(t, r.Answer, "not renewed")
-	if r = must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, Needs: result.Needs{Survive: s / 5}})); !r.Failed {
+	if r = must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, Needs: result.Needs{Survive: s}})); !r.Failed {
 		t.Error(r.Answer)
 	}
 }
